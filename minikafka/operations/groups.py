@@ -48,6 +48,11 @@ class PartitionProgress(NamedTuple):
     log_start_offset: int | None = None
 
     @property
+    def position(self) -> int:
+        """The first offset in the log that the group has not committed."""
+        return max(self.offset or 0, self.log_start_offset or 0)
+
+    @property
     def possible_lag(self) -> int:
         """The lag if it is known, or else the length of the log.
 
@@ -78,6 +83,11 @@ class GroupLag(NamedTuple):
     def total_lag(self) -> int:
         """The total lag of the group over all partitions whose lag is known."""
         return sum(each.lag or 0 for each in self.partitions)
+
+    @property
+    def possible_lag(self) -> int:
+        """The total lag if the group reads the partitions without a commit from their start."""
+        return sum(each.possible_lag for each in self.partitions)
 
     @property
     def total_lost(self) -> int:

@@ -19,6 +19,7 @@ from minikafka.operations.topics import (
     partition_name,
     partitions_of,
 )
+from minikafka.text.wording import some_of
 from minikafka_client import EARLIEST, LATEST, Admin, ClientError, GroupDescription, TopicPartition
 from minikafka_client.fetched import by_topic
 
@@ -78,13 +79,15 @@ class ResetPlan(NamedTuple):
     """The changes that an offset reset will make to one group's committed offsets.
 
     `left_out` holds the partitions of the group's topics that the default selection omits, because
-    they have no committed offset.
+    they have no committed offset. `is_standalone` says that the group has offsets but has never had
+    a member, so that the lack of members does not show that its consumers have stopped.
     """
 
     group_id: str
     changes: list[OffsetChange]
     is_share_group: bool = False
     left_out: Sequence[TopicPartition] = ()
+    is_standalone: bool = False
 
 
 async def plan_reset(
@@ -132,7 +135,8 @@ async def plan_reset(
             survey, {p: _requested_offset(target, p, stored.get(p)) for p in wanted}
         )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
-    return ResetPlan(group_id, changes, is_share_group, left_out)
+    is_standalone = group is not None and not group.protocol_type and bool(stored)
+    return ResetPlan(group_id, changes, is_share_group, left_out, is_standalone)
 
 
 def _with_explicit_offsets(
@@ -184,6 +188,19 @@ async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
         if done := await Survey(admin).try_request("offsets", read):
             raise PartialChangeError(error, f"reset in {plan.group_id}", done) from error
         raise
+
+
+async def require_unchanged(admin: Admin, plan: ResetPlan) -> None:
+    """Raise OperationError if an offset has moved since `plan` was made, without a member."""
+    group = await find_group(admin, plan.group_id)
+    if group is None or group.members:
+        return
+    now = await stored_offsets(admin, group)
+    if moved := [partition_name(p) for p, before, _ in plan.changes if now.get(p) != before]:
+        raise OperationError(
+            f"nothing was reset, because the offsets in {some_of(moved, 5)} have changed since the "
+            "preview; stop any consumer that uses assign(), and preview the reset again"
+        )
 
 
 async def _applied(admin: Admin, plan: ResetPlan, timeout_ms: float) -> list[str]:

@@ -74,6 +74,10 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
             page.goto(f"{url}#/{address}")
             expect(page.locator("main")).to_contain_text(unknown)
             expect(page.locator("main")).not_to_contain_text(wrong)
+        page.goto(f"{url}#/cluster")
+        offline = page.locator(".heading .badge.bad").inner_text().split()[0]
+        internal = f"including {int(offline) - 1} of internal topics"
+        expect(banner).to_contain_text(f"No leader for {offline} partitions, {internal}.")
         client.until(lambda view: view["isOutage"] and "controller" in view["summary"], "health")
         client.until(lambda view: view["missing"], "groups")
         client.until(lambda lags: dict(lags).get("g") is None, "groups/lags")

@@ -1,6 +1,9 @@
 """Request handlers that reset or delete a group's offsets, or delete the group."""
 
+from typing import Final
+
 from minikafka.console.arguments import INT32_MAX, INT64_MAX, Arguments, Json, RequestError, long
+from minikafka.console.views.lag_causes import STANDALONE
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import (
     OffsetChange,
@@ -13,9 +16,14 @@ from minikafka.operations import (
     plan_reset,
 )
 from minikafka.operations.group_kinds import SHARE, describe_any_group
-from minikafka.operations.resets import delete_offsets
+from minikafka.operations.resets import delete_offsets, require_unchanged
 from minikafka.operations.topics import partition_name
 from minikafka_client import EARLIEST, LATEST, TopicPartition
+
+_NEVER_JOINED: Final = (
+    "This group has never had a member. If a consumer with assign() is running, stop it first, or "
+    "it overwrites the new offsets."
+)
 
 
 def _target(arguments: Arguments) -> ResetTarget:
@@ -66,12 +74,15 @@ async def plan(session: Session, arguments: Arguments) -> Json:
         {"topic": topic, "partition": number, "old": long(before), "new": long(after)}
         for (topic, number), before, after in planned.changes
     ]
-    return {"moves": moves}
+    if session.history.standalone(planned.group_id).is_running(session.now_ms()):
+        return {"moves": moves, "warning": STANDALONE}
+    return {"moves": moves, "warning": _NEVER_JOINED if planned.is_standalone else None}
 
 
 async def reset(session: Session, arguments: Arguments) -> None:
     """Apply an offset reset that the user has previewed in the console. The group gets exactly the
-    previewed offsets, even if the logs have grown since the preview.
+    previewed offsets, even if the logs have grown since the preview, but not if its own offsets
+    have moved.
     """
     changes = [
         OffsetChange(
@@ -82,7 +93,10 @@ async def reset(session: Session, arguments: Arguments) -> None:
         for move in arguments.objects("moves")
     ]
     shown = ResetPlan(arguments.text("id"), changes, arguments.text("type", "") == SHARE)
-    await apply_reset(await session.admin(), shown)
+    admin = await session.admin()
+    await require_unchanged(admin, shown)
+    session.history.standalone(shown.group_id).expect_reset(session.now_ms())
+    await apply_reset(admin, shown)
 
 
 async def forget(session: Session, arguments: Arguments) -> None:

@@ -23,7 +23,29 @@ _HIDDEN: Final = (
     "The console's user lacks the Describe permission on the cluster, so brokers list only the "
     "groups that it is authorized to describe."
 )
-_FIGURES: Final = ("members", "topics", "lag", "lost", "cause")
+_FIGURES: Final[Mapping[str, Callable[[_Summary], Any]]] = {
+    "members": attrgetter("members"),
+    "topics": attrgetter("topics"),
+    "lag": lambda each: each.totals.lag_limit or each.totals.lag,
+    "lost": attrgetter("totals.lost"),
+    "cause": attrgetter("cause"),
+}
+
+
+class LagTotals(NamedTuple):
+    """A group's lag and lost offsets, which are None if they are unknown or it has no offsets.
+
+    `lag_limit` is set if `lag` is unknown only because the group has not committed.
+    """
+
+    lag: int | None
+    lag_limit: int | None
+    lost: int | None
+    is_partial: bool
+
+    def shown(self) -> Json:
+        figures = {"lag": self.lag, "lagLimit": self.lag_limit, "lost": self.lost}
+        return {name: long(n) for name, n in figures.items()} | {"isPartial": self.is_partial}
 
 
 class _Summary(NamedTuple):
@@ -34,9 +56,7 @@ class _Summary(NamedTuple):
     members: int
     topics: list[str]
     topic_count: int
-    lag: int | None
-    lost: int | None
-    is_partial: bool
+    totals: LagTotals
     cause: str | None
 
 
@@ -89,7 +109,8 @@ async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | 
     """Return the name and total lag of each group on the requested page of the list of groups."""
     groups, _, query = await _listed(session, arguments)
     found = (await session.cache.get(query)).of_groups
-    return [(g.group_id, long(found[g.group_id].lag)) for g in groups if g.group_id in found]
+    names = [each.group_id for each in groups if each.group_id in found]
+    return [(name, long(found[name].totals.lag)) for name in names]
 
 
 async def _listed(
@@ -111,7 +132,7 @@ async def _listed(
     if (field := arguments.sort_field) in _FIGURES:
         query = _summaries_query(session, groups, "all")
         found = (await session.cache.get(query)).of_groups
-        figures = {name: getattr(summary, field) for name, summary in found.items()}
+        figures = {name: _FIGURES[field](summary) for name, summary in found.items()}
     keys |= dict.fromkeys(_FIGURES, lambda group: figures.get(group.group_id))
     matching = (each for each in groups if arguments.matches(each.group_id))
     rows, paging = arguments.page_of(arguments.in_order(matching, keys))
@@ -128,7 +149,10 @@ def _summaries_query(
             found = await lags_of_listed(survey, some)
             ttl_s += ttl_of(*found)
             for each in found:
-                summaries[each.group.group_id] = _summary(each)
+                name, now_ms = each.group.group_id, session.now_ms()
+                watch = session.history.standalone(name)
+                watch.poll(now_ms, each)
+                summaries[name] = _summary(watch.attributed(now_ms, each))
                 # Groups without members are fetched in batches, which is cheaper.
                 ttl_s += 1 / (_DESCRIBED_A_SECOND if each.group.members else _BATCHED_A_SECOND)
         return _Summaries(summaries, describe_gaps(survey.gaps), max(1, ttl_s))
@@ -142,9 +166,7 @@ def _summary(group: GroupLag) -> _Summary:
         members=len(group.group.members),
         topics=topics[:_TOPICS_SHOWN],
         topic_count=len(topics),
-        lag=known_lag(group),
-        lost=group.shown_lost,
-        is_partial=group.is_partial,
+        totals=lag_totals(group),
         cause=next((each.title for each in lag_causes(group)), None),
     )
 
@@ -156,9 +178,7 @@ def _figures(summary: _Summary | None) -> Json | None:
         "members": summary.members,
         "topics": summary.topics,
         "topicCount": summary.topic_count,
-        "lag": long(summary.lag),
-        "lost": long(summary.lost),
-        "isPartial": summary.is_partial,
+        **summary.totals.shown(),
         "cause": summary.cause,
     }
 
@@ -167,11 +187,16 @@ def _type(group: GroupListing) -> str:
     return group.group_type or "classic"
 
 
-def known_lag(group: GroupLag) -> int | None:
-    """Return a group's total lag, or None if it is unknown or the group has no offsets."""
-    # The page says "unknown" instead of "at least 0".
+def lag_totals(group: GroupLag) -> LagTotals:
+    # The page says "unknown" or "up to" instead of "at least 0".
     says_nothing = not group.partitions or (group.is_partial and not group.total_lag)
-    return None if says_nothing else group.shown_lag
+    has_limit = says_nothing and all(each.end_offset is not None for each in group.partitions)
+    return LagTotals(
+        lag=None if says_nothing else group.shown_lag,
+        lag_limit=(group.possible_lag or None) if has_limit else None,
+        lost=group.shown_lost,
+        is_partial=group.is_partial,
+    )
 
 
 def ttl_of(*groups: GroupLag) -> float:

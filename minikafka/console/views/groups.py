@@ -6,19 +6,22 @@ from operator import attrgetter
 from typing import Any, Final
 
 from minikafka.console.arguments import Arguments, Json, RequestError, long
-from minikafka.console.views.group_list import known_lag, listing_query, ttl_of
-from minikafka.console.views.lag_causes import OVERDUE_S, lag_causes, trend_of, verdict
+from minikafka.console.views.group_list import lag_totals, listing_query, ttl_of
+from minikafka.console.views.lag_causes import lag_causes, trend_of, verdict
 from minikafka.console.watching.logs import leader_offsets
-from minikafka.console.watching.progress import Progress
+from minikafka.console.watching.progress import OVERDUE_S, Progress
 from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.rebalances import GroupHistory, member_names
 from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.doctor.observing.tails import read_tail
 from minikafka.operations import GroupLag, PartitionProgress, Survey, group_lags
+from minikafka.operations.group_progress import TOO_SLOW, has_reached_transaction
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import some_of
 from minikafka_client import (
     AuthorizationError,
+    BrokerError,
+    ErrorCode,
     LogMark,
     MemberDescription,
     StreamsGroupDescription,
@@ -73,9 +76,7 @@ async def single(session: Session, arguments: Arguments) -> Json:
         "topics": sorted({each.topic_partition.topic for each in partitions}),
         "rows": [_position(each, owners.get(each.topic_partition, [])) for each in shown],
         **paging,
-        "lag": long(known_lag(found)),
-        "lost": long(found.shown_lost),
-        "isPartial": found.is_partial,
+        **lag_totals(found).shown(),
         **judgement,
         "lags": list(history.lags.points),
         "timeline": history.timeline.shown(),
@@ -93,22 +94,41 @@ async def _observe(
     for found in await group_lags(survey, [name]):
         now_ms, every_s, progress = session.now_ms(), ttl_of(found), history.progress
         history.poll(now_ms, found.group, every_s)
-        progress.poll(now_ms, found)
+        watch = session.history.standalone(name)
+        watch.poll(now_ms, found)
+        owned = watch.attributed(now_ms, found)
+        progress.poll(now_ms, owned)
         is_known = any(each.lag is not None for each in found.partitions) and not survey.gaps
         history.lags.add(now_ms, found.total_lag if is_known else None, every_s)
         history.commits.add(now_ms, sum(each.offset or 0 for each in found.partitions), every_s)
-        trend = trend_of(history.commits.points, history.lags.points, progress.since_ms)
         blocked = await _blocked(session, survey.for_optional_data(), found, progress)
         blocked |= await _read_tails(survey.for_optional_data(), progress, now_ms, blocked)
-        judged, waits_s = progress.without_markers(found), progress.waits_s(now_ms)
-        reasons = lag_causes(judged, trend, blocked, waits_s, progress.patience_s)
+        progress.excuse(now_ms, blocked)
+        trend = trend_of(history.commits.points, history.lags.points, progress.since_ms)
+        judged, waits_s = progress.without_markers(owned), progress.waits_s(now_ms)
+        is_unstable = progress.keeps_losing_members
+        reasons = lag_causes(
+            judged, trend, blocked, waits_s, progress.patience_s, keeps_losing_members=is_unstable
+        )
         causes = [each._asdict() for each in reasons]
         shown = verdict(judged, trend, waits_s) if found.group.members and not causes else None
         return found, {"causes": causes, "verdict": shown}, describe_gaps(survey.gaps)
+    raise _absence(survey, name)
+
+
+def _absence(survey: Survey, name: str) -> RequestError:
+    """Return the error for a group that `survey` could not describe."""
+    errors = [each.error for each in survey.gaps if each.error is not None]
+    if any(isinstance(e, BrokerError) and e.code is ErrorCode.GROUP_ID_NOT_FOUND for e in errors):
+        return RequestError(
+            f"There is no group {name}. A group without committed offsets is removed after its "
+            f"last member has left. {TOO_SLOW}",
+            HTTPStatus.NOT_FOUND,
+        )
     # Without a response from the coordinator, it is not known whether the group exists.
-    is_unknown = any(each.error is not None and each.error.retriable for each in survey.gaps)
+    is_unknown = any(each.retriable for each in errors)
     status = HTTPStatus.BAD_GATEWAY if is_unknown else HTTPStatus.NOT_FOUND
-    raise RequestError(" ".join(describe_gaps(survey.gaps)), status)
+    return RequestError(" ".join(describe_gaps(survey.gaps)), status)
 
 
 async def _read_tails(
@@ -151,7 +171,7 @@ async def _blocked(
     transaction, because no record is left between its committed and the last stable offset.
     """
     behind = {
-        name: stall.open_offset or stall.row.offset
+        name: stall.open_offset or stall.row.position
         for name, stall in progress.stalls.items()
         if stall.row.member_id
     }
@@ -161,11 +181,10 @@ async def _blocked(
     known = [each for each in behind if each in topology.partitions]
     stables = await leader_offsets(survey, topology, known, LogMark.LAST_STABLE)
     ends = {each.topic_partition: each.end_offset or 0 for each in group.partitions}
-    # Clients do not commit the offset of the marker that may precede the open transaction.
     return {
         each
         for each, stable in stables.items()
-        if stable < ends[each] and behind[each] in (stable - 1, stable)
+        if stable < ends[each] and has_reached_transaction(behind[each], stable)
     }
 
 

@@ -4,19 +4,21 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.console.watching.history import NAMED
-from minikafka.console.watching.progress import PATIENCE_S
+from minikafka.console.watching.progress import OVERDUE_S, PATIENCE_S, is_waiting
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka.operations.group_kinds import SHARE
+from minikafka.operations.group_progress import REBALANCING, TOO_SLOW, advice_without_members
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import counted, some_of
 from minikafka_client import TopicPartition
 
 _WINDOW_MS: Final = 60_000
-OVERDUE_S: Final = 7
-"""After this time at one position with lag, a commit is overdue, and progress is in doubt."""
 _SKEWED_SHARE: Final = 0.8
 _SKEWED_LAG_MIN: Final = 100
-_REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
+STANDALONE: Final = (
+    "The group has no members, but its offsets keep advancing. A consumer that uses assign() "
+    "commits without joining the group. Stop it before a reset, or it overwrites the new offsets."
+)
 
 _Points = Sequence[tuple[int, float | None]]
 
@@ -68,6 +70,8 @@ def lag_causes(
     blocked: Collection[TopicPartition] = (),
     waits_s: Mapping[TopicPartition, float] = {},
     patience_s: float = PATIENCE_S,
+    *,
+    keeps_losing_members: bool = False,
 ) -> Iterator[Cause]:
     """Yield the likely reasons for a consumer group's lag, starting with the most important one.
 
@@ -75,58 +79,81 @@ def lag_causes(
     `waits_s` says how long it has stood still in each partition that has lag, and
     `patience_s` how long that may last between two commits.
     """
-    behind = [each for each in group.partitions if each.lag]
-    if not group.group.members and (behind or group.without_commit):
-        yield Cause("no members", "No consumer is running in this group, so nothing is consumed.")
-    if omission := group.omission:
-        yield Cause(
-            "no committed offset",
-            f"{omission} A consumer reads them only if it starts at the earliest offset.",
-        )
-    if not behind or not group.group.members:
-        return
-    if group.group.state in _REBALANCING:
-        text = (
-            "The group is rebalancing. A partition is not consumed while it moves to another "
-            "member."
-        )
-        yield Cause("rebalancing", text)
-    elif unassigned := [each for each in behind if each.member_id is None]:
-        yield Cause(
-            "unassigned partitions",
-            f"No member consumes {_names(unassigned)}. If the group no longer subscribes to a "
-            "topic, delete its offsets for that topic.",
-        )
+    behind = [each for each in group.partitions if is_waiting(each)]
+    yield from _of_members(group, behind, keeps_losing_members=keeps_losing_members)
     if waiting := [each for each in behind if each.topic_partition in blocked]:
         yield Cause(
             "open transaction",
             f"The group has reached an open transaction in {_names(waiting)}. With "
             "read_committed, it cannot continue there until the transaction ends.",
         )
-    # A busy member may work on one partition at a time, so its shortest wait counts.
     own = [each for each in behind if each.member_id and each.topic_partition not in blocked]
-    idle_s: dict[str | None, float] = {}
-    for each in own:
-        wait_s = waits_s.get(each.topic_partition, 0)
-        idle_s[each.member_id] = min(wait_s, idle_s.get(each.member_id, wait_s))
-    if stuck := [each for each in own if idle_s[each.member_id] >= patience_s]:
-        yield _no_progress(group, stuck, min(idle_s[each.member_id] for each in stuck))
-    elif trend and trend.committed and max(idle_s.values(), default=0) < OVERDUE_S:
+    if stuck := [each for each in own if waits_s.get(each.topic_partition, 0) >= patience_s]:
+        yield _no_progress(group, stuck, min(waits_s[each.topic_partition] for each in stuck))
+    if trend and trend.committed and own and not waiting and _is_working(own, trend, waits_s):
         yield from _speed(group, trend)
-    worst = max(behind, key=lambda each: each.lag or 0)
-    share = (worst.lag or 0) / group.total_lag
-    if (
-        len(group.partitions) > 1
-        and worst.member_id is not None
-        and worst not in waiting
-        and group.total_lag >= _SKEWED_LAG_MIN
-        and share >= _SKEWED_SHARE
-    ):
+    if omission := group.omission:
         yield Cause(
-            "mostly one partition",
-            f"{_names([worst])} has {share:.0%} of the lag. It may receive most of the records, "
-            "or its member may be stuck on one record.",
+            "no committed offset",
+            f"{omission} A consumer reads them only if it starts at the earliest offset.",
         )
+    if own and len(group.partitions) > 1 and group.total_lag >= _SKEWED_LAG_MIN:
+        worst = max(own, key=lambda each: each.lag or 0)
+        if (share := (worst.lag or 0) / group.possible_lag) >= _SKEWED_SHARE:
+            yield Cause(
+                "mostly one partition",
+                f"{_names([worst])} has {share:.0%} of the lag. It may receive most of the "
+                "records, or its member may be stuck on one record.",
+            )
+
+
+def _of_members(
+    group: GroupLag, behind: Sequence[PartitionProgress], *, keeps_losing_members: bool
+) -> Iterator[Cause]:
+    is_queue = group.group_type == SHARE
+    if not group.group.members:
+        # Only `StandaloneWatch.attributed` gives the partitions of such a group an owner.
+        if any(each.member_id for each in group.partitions):
+            yield Cause("standalone consumer", STANDALONE)
+        elif behind or group.without_commit:
+            advice = advice_without_members(is_queue=is_queue)
+            yield Cause(
+                "no members", f"Records are waiting, but the group has no members. {advice}"
+            )
+    elif behind and keeps_losing_members:
+        text = "Members keep leaving and rejoining the group without making progress."
+        yield Cause("rebalancing", text if is_queue else f"{text} {TOO_SLOW}")
+    elif behind and group.group.state in REBALANCING:
+        yield Cause(
+            "rebalancing",
+            "The group is rebalancing. A partition is not consumed while it moves to another "
+            "member.",
+        )
+    elif unassigned := [each for each in behind if each.member_id is None]:
+        yield Cause(
+            "unassigned partitions",
+            f"No member consumes {_names(unassigned)}. If the group no longer subscribes to a "
+            "topic, delete its offsets for that topic.",
+        )
+
+
+def _is_working(
+    own: Sequence[PartitionProgress], trend: Trend, waits_s: Mapping[TopicPartition, float]
+) -> bool:
+    """Return whether the members' speed can explain the lag in their partitions.
+
+    If a partition stands still, that is so only while its member has a backlog in another one,
+    because a busy member may work on one partition at a time.
+    """
+    idle, moving = set(), []
+    for each in (each for each in own if each.lag):
+        if waits_s.get(each.topic_partition, 0) >= OVERDUE_S:
+            idle.add(each.member_id)
+        else:
+            moving.append(each)
+    backlog = sum(each.lag or 0 for each in moving if each.member_id in idle)
+    is_busy = backlog > 2 * OVERDUE_S * trend.committed / trend.seconds
+    return not idle or (is_busy and idle <= {each.member_id for each in moving})
 
 
 def verdict(
@@ -145,13 +172,20 @@ def verdict(
 
 
 def _no_progress(group: GroupLag, stuck: Sequence[PartitionProgress], seconds: float) -> Cause:
-    is_queue = group.group_type == SHARE
-    other = "its dead-letter topic may be unavailable" if is_queue else "they may commit rarely"
+    if group.group_type == SHARE:
+        other = "The group also stops while its dead-letter topic is unavailable."
+    elif all(each.offset is None for each in stuck):
+        other = (
+            "The group has never committed there, which is normal only if it started at the end of "
+            "a quiet log or stores its offsets elsewhere."
+        )
+    else:
+        other = "It may also commit rarely."
     return Cause(
         "no progress",
         f"The group's offsets in {_names(stuck)} have not moved for "
-        f"{counted(round(seconds), 'second')}. Its members may be stuck on a record or paused, or "
-        f"{other}.",
+        f"{counted(round(seconds), 'second')}. A consumer may be stuck on a record, be paused, or "
+        f"be busy with other partitions. {other}",
     )
 
 
@@ -164,7 +198,7 @@ def _speed(group: GroupLag, trend: Trend) -> Iterator[Cause]:
     )
     has_room = group.group_type == SHARE or len(group.group.members) < len(group.partitions)
     advice = (
-        "Add members, or process records faster."
+        "Add consumers, or process records faster."
         if has_room
         else "Process records faster. Adding members would not help, because they would get no "
         "partitions."

@@ -72,12 +72,12 @@ def _of_partitions(topology: Topology) -> Iterator[Failure]:
     stalled = topology.stalled
     if own := _without_internal(offline):
         yield Failure(
-            f"No leader for {counted(len(own), 'partition')}.",
+            f"No leader for {_count(offline, own)}.",
             f"Clients cannot write to or read from {some_of(own, NAMED)}.",
         )
     if own := _without_internal(stalled):
         yield Failure(
-            f"Records cannot be committed in {counted(len(own), 'partition')}.",
+            f"Records cannot be committed in {_count(stalled, own)}.",
             f"Writes with acks=all to {some_of(own, NAMED)} fail, and consumers get no new "
             "records.",
         )
@@ -93,6 +93,13 @@ def _of_partitions(topology: Topology) -> Iterator[Failure]:
                 f"The progress of {stored} cannot be saved.",
                 f"Records cannot be committed in {topic}.",
             )
+
+
+def _count(affected: Sequence[TopicPartition], own: Sequence[str]) -> str:
+    """Count internal partitions too, as the cluster's page does, and say how many they are."""
+    internal = len(affected) - len(own)
+    part = f", including {internal:,} of internal topics" if internal else ""
+    return counted(len(affected), "partition") + part
 
 
 def _without_internal(topic_partitions: Sequence[TopicPartition]) -> list[str]:

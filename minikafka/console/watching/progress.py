@@ -1,40 +1,106 @@
-"""Tracks how long a group has been waiting at its position in each partition."""
+"""Tracks how long a group has been waiting in each partition, and who moves its offsets."""
 
+from collections import deque
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
 from minikafka.operations import GroupLag, PartitionProgress
+from minikafka.operations.group_progress import (
+    has_progressed,
+    has_standalone_consumer,
+    keeps_losing_members,
+    member_ids,
+    standalone_position,
+)
 from minikafka_client import TopicPartition
 
+OVERDUE_S: Final = 7
+"""After this time at one position with lag, a commit is overdue, and progress is in doubt."""
 PATIENCE_S: Final = 12
 """Clients commit every five seconds by default, so a shorter period says nothing about progress."""
 _PATIENCE_MAX_S: Final = 70
 """Kafka Streams commits every 30 seconds by default, and Kafka Connect every 60."""
+_CHANGES_KEPT: Final = 8
+_STANDALONE: Final = "standalone"
+
+
+def _patience_s(commit_interval_s: float) -> float:
+    return min(max(PATIENCE_S, 2 * commit_interval_s), _PATIENCE_MAX_S)
+
+
+class StandaloneWatch:
+    """Notices a consumer that commits a group's offsets without being a member.
+
+    It keeps nothing per partition, so the list of groups can afford one for each row.
+    """
+
+    def __init__(self) -> None:
+        self._changes: deque[tuple[int, int | None]] = deque(maxlen=_CHANGES_KEPT)
+        self._polled_ms = 0
+
+    def poll(self, at_ms: int, group: GroupLag) -> None:
+        # A change that nobody watched may be old.
+        if at_ms - self._polled_ms > 1000 * _PATIENCE_MAX_S:
+            self._changes.clear()
+        self._polled_ms, position = at_ms, standalone_position(group)
+        if not self._changes or position != self._changes[-1][1]:
+            self._changes.append((at_ms, position))
+
+    def is_running(self, at_ms: int) -> bool:
+        """Return whether such a consumer has been seen, and its next commit is not overdue."""
+        if not has_standalone_consumer(position for _, position in self._changes):
+            return False
+        *_, (before_ms, _), (last_ms, _) = self._changes
+        return at_ms - last_ms < 1000 * _patience_s((last_ms - before_ms) / 1000)
+
+    def expect_reset(self, at_ms: int) -> None:
+        """Prevent the console's own resets from adding up to the evidence of a consumer."""
+        if not self.is_running(at_ms):
+            self._changes.clear()
+
+    def attributed(self, at_ms: int, group: GroupLag) -> GroupLag:
+        """Return the group with such a consumer as the owner of the partitions with an offset."""
+        if not self.is_running(at_ms):
+            return group
+        rows = [
+            each if each.offset is None else each._replace(member_id=_STANDALONE)
+            for each in group.partitions
+        ]
+        return group._replace(partitions=rows)
+
+
+def is_waiting(row: PartitionProgress) -> bool:
+    """Return whether a partition has lag, or has records and an owner that has not committed."""
+    return bool(row.possible_lag if row.member_id else row.lag)
 
 
 @dataclass
 class Stall:
-    """A position with lag, which the console first saw at `since_ms`, and last saw as `row`.
+    """A position with lag, which the console first saw as `first` at `since_ms`, and last as `row`.
 
     `has_record` says whether a record waits there, rather than only transaction markers and aborted
     records. It is None until the log has been read, and while the reading ends at an open
-    transaction, which starts at `open_offset`.
+    transaction, which starts at `open_offset`. `blocked_ms` is when one last blocked the group.
     """
 
+    first: PartitionProgress
     row: PartitionProgress
     since_ms: int
     has_record: bool | None = None
     open_offset: int | None = None
+    blocked_ms: int = 0
 
     def continues(self, row: PartitionProgress) -> bool:
         # Whatever follows the markers has only just arrived.
         is_outdated = self.has_record is False and row.end_offset != self.row.end_offset
-        is_same = (row.offset, row.member_id) == (self.row.offset, self.row.member_id)
+        # A share group's backlog is read before the log's end, so successive polls would jitter.
+        is_same = row.member_id == self.row.member_id and not has_progressed(self.first, row)
         return is_same and not is_outdated
 
 
 class Progress:
-    """The stalls of one group, and the time since which only consuming has moved its offsets."""
+    """The stalls of one group, and the time since which only its speed has moved its offsets."""
 
     def __init__(self) -> None:
         self.stalls: dict[TopicPartition, Stall] = {}
@@ -42,36 +108,62 @@ class Progress:
         self.patience_s: float = PATIENCE_S
         """How long a stall must last to be unusual for this group, which may commit rarely."""
         self._polled_ms = 0
-        self._members: set[str] = set()
+        self._consumers: frozenset[str] = frozenset()
         self._committed: set[TopicPartition] = set()
+        self._members: deque[frozenset[str]] = deque(maxlen=_CHANGES_KEPT)
+        """The successive members since the group last made progress or had no lag."""
+
+    @property
+    def keeps_losing_members(self) -> bool:
+        return keeps_losing_members(self._members)
 
     def poll(self, at_ms: int, group: GroupLag) -> None:
-        members = {each.member_id for each in group.group.members}
+        members = member_ids(group)
+        consumers = members or frozenset(p.member_id for p in group.partitions if p.member_id)
         committed = {each.topic_partition for each in group.partitions if each.offset is not None}
+        moved = [
+            old
+            for row in group.partitions
+            if (old := self.stalls.get(row.topic_partition)) and has_progressed(old.first, row)
+        ]
         # A reset needs all members to leave. A first commit also makes the sum of the offsets jump.
-        if members.isdisjoint(self._members) or committed != self._committed:
+        if consumers.isdisjoint(self._consumers) or committed != self._committed:
             self.since_ms, self.patience_s = at_ms, PATIENCE_S
         else:
-            self._learn_patience(group)
+            self._learn_patience(moved)
         self._polled_ms = at_ms
-        self._members, self._committed = members, committed
+        self._consumers, self._committed = consumers, committed
         before, self.stalls = self.stalls, {}
-        for row in (each for each in group.partitions if each.lag):
+        for row in (each for each in group.partitions if is_waiting(each)):
             old = before.get(row.topic_partition)
-            stall = old if old and old.continues(row) else Stall(row, at_ms)
+            stall = old if old and old.continues(row) else Stall(row, row, at_ms)
             stall.row, self.stalls[row.topic_partition] = row, stall
+        # A group that has neither members nor offsets has no partitions that could show its lag.
+        if moved or (group.partitions and not any(p.possible_lag for p in group.partitions)):
+            self._members.clear()
+        if not self._members or members != self._members[-1]:
+            self._members.append(members)
 
-    def _learn_patience(self, group: GroupLag) -> None:
+    def _learn_patience(self, moved: Iterable[Stall]) -> None:
         waits_s = self.waits_s(self._polled_ms)
-        for row in group.partitions:
-            old = self.stalls.get(row.topic_partition)
-            if old and old.has_record is not False and row.offset != old.row.offset:
-                doubled_s = min(2 * waits_s[row.topic_partition], _PATIENCE_MAX_S)
-                self.patience_s = max(self.patience_s, doubled_s)
+        for each in moved:
+            if each.has_record is not False:
+                wait_s = waits_s[each.row.topic_partition]
+                self.patience_s = max(self.patience_s, _patience_s(wait_s))
+
+    def excuse(self, at_ms: int, blocked: Iterable[TopicPartition]) -> None:
+        """Record that open transactions block the group, so that it is not blamed for this wait."""
+        for stall in filter(None, map(self.stalls.get, blocked)):
+            stall.blocked_ms = at_ms
+            if at_ms - stall.since_ms >= 1000 * OVERDUE_S:
+                self.since_ms = at_ms
 
     def waits_s(self, at_ms: int) -> dict[TopicPartition, float]:
-        """Return how long the group has stood still in each partition that has lag."""
-        return {name: (at_ms - each.since_ms) / 1000 for name, each in self.stalls.items()}
+        """Return how long the group has stood still in each partition where it could have read."""
+        return {
+            name: (at_ms - max(each.since_ms, each.blocked_ms)) / 1000
+            for name, each in self.stalls.items()
+        }
 
     def without_markers(self, group: GroupLag) -> GroupLag:
         """Return the group without the lag in which there is no record to process."""

@@ -16,6 +16,7 @@ from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.console.watching.changes import changes_between
 from minikafka.console.watching.history import LruCache, Rate, Timeline
 from minikafka.console.watching.outage import Failure, failures_of, unreachable
+from minikafka.console.watching.progress import StandaloneWatch
 from minikafka.console.watching.query_cache import Query, QueryCache
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka.console.watching.topology import Topology, read_topology
@@ -36,6 +37,7 @@ _CALL_TIMEOUT_MS: Final = 15_000
 _PARTITIONS_A_SECOND: Final = 1500
 _GAPS_SHOWN: Final = 3
 _SUBJECTS_KEPT: Final = 32
+_WATCHES_KEPT: Final = 1000
 _READS_AT_ONCE: Final = 2
 
 
@@ -51,6 +53,10 @@ class History:
         self.bytes: Rate[tuple[int, TopicPartition]] = Rate()
         self.topics: LruCache[Hashable, Rate[TopicPartition]] = LruCache(_SUBJECTS_KEPT)
         self.groups: LruCache[str, GroupHistory] = LruCache(_SUBJECTS_KEPT)
+        self._watches: LruCache[str, StandaloneWatch] = LruCache(_WATCHES_KEPT)
+
+    def standalone(self, group_id: str) -> StandaloneWatch:
+        return self._watches.get(group_id, StandaloneWatch)
 
 
 class Session:

@@ -3,11 +3,12 @@
 A consumer that commits after each record never commits past the latter, so they look like lag.
 """
 
+from operator import attrgetter
 from typing import Final, NamedTuple
 
-from minikafka.doctor.judging.groups import stalled_partitions
 from minikafka.doctor.observations import Activity
 from minikafka.operations import PartitionProgress, Survey
+from minikafka.operations.group_progress import stalled_partitions
 from minikafka.operations.topics import partition_name
 from minikafka_client import Admin, AuthorizationError, TopicPartition
 
@@ -41,10 +42,10 @@ async def discount_aborted_tails(survey: Survey, activity: Activity) -> Activity
 
     async def examine(topic_partition: TopicPartition, timeout_ms: float) -> None:
         invisible = range(0)
-        for row in sorted(lagging[topic_partition], key=_position, reverse=True):
+        for row in sorted(lagging[topic_partition], key=attrgetter("position"), reverse=True):
             if not (await read_tail(survey.admin, row, invisible, timeout_ms)).is_empty:
                 return  # The same record waits for the groups that are further behind.
-            invisible = range(_position(row), row.end_offset or 0)
+            invisible = range(row.position, row.end_offset or 0)
             finished.add(row)
 
     await survey.each(lagging, partition_name, examine)
@@ -64,7 +65,7 @@ async def read_tail(
     admin: Admin, row: PartitionProgress, invisible: range, timeout_ms: float
 ) -> Tail:
     """Look for the first visible record after a group's position. `invisible` has none."""
-    offset, sizes = _position(row), list(_TAIL_READS_BYTES)
+    offset, sizes = row.position, list(_TAIL_READS_BYTES)
     while (offset := invisible.stop if offset in invisible else offset) < (row.end_offset or 0):
         if not sizes:
             return Tail(False)
@@ -78,7 +79,3 @@ async def read_tail(
             return Tail(False)
         offset = batches[-1].header.last_offset + 1
     return Tail(row.end_offset is not None)
-
-
-def _position(row: PartitionProgress) -> int:
-    return max(row.offset or 0, row.log_start_offset or 0)

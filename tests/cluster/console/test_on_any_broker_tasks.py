@@ -77,7 +77,7 @@ def test_groups_are_sorted_by_lag_and_one_partition_is_reset(console, topic, adm
     admin.delete_records({first: 2})
     group = f"{name}-51"
     figures = {"members": 0, "topics": [name], "topicCount": 1, "isPartial": False}
-    figures |= {"lag": "58", "lost": "1", "cause": "no members"}
+    figures |= {"lag": "58", "lagLimit": None, "lost": "1", "cause": "no members"}
 
     def leads(view: dict) -> bool:
         return (group, figures) in [(each["id"], each["figures"]) for each in view["rows"][:2]]
@@ -85,7 +85,7 @@ def test_groups_are_sorted_by_lag_and_one_partition_is_reset(console, topic, adm
     console.until(leads, "groups", filter=name, sort="-lag")
     assert console.get("groups/lags", filter=group) == [[group, "58"]]
     plan = console.post("group/plan", id=group, topic=name, partition=0, to="latest")
-    assert plan == {"moves": [{"topic": name, "partition": 0, "old": "1", "new": "60"}]}
+    assert plan["moves"] == [{"topic": name, "partition": 0, "old": "1", "new": "60"}]
     with pytest.raises(Refused, match="There is no partition"):
         console.post("group/plan", id=group, topic=name, partition=2, to="latest")
 

@@ -3,7 +3,7 @@
 import pytest
 
 from minikafka.console.views.lag_causes import Trend, lag_causes, trend_of, verdict
-from minikafka.console.watching.progress import Progress
+from minikafka.console.watching.progress import Progress, StandaloneWatch
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
@@ -56,18 +56,25 @@ def at(*positions: tuple[int | None, int], members: str = "m") -> GroupLag:
     return GroupLag(GroupDescription("g", "Stable", "consumer", "", described), partitions, "")
 
 
-def titles_by_second(state_at, seconds: int) -> list[str]:
-    """Poll a group once per second, and return the first line that its page shows each time."""
-    progress, commits, lags, titles = Progress(), [], [], []
+def causes_by_second(state_at, seconds: int, blocked_at=lambda _: ()) -> list[dict[str, str]]:
+    """Poll a group once per second, and return the lines that its page shows each time."""
+    progress, watch, commits, lags, pages = Progress(), StandaloneWatch(), [], [], []
     for second in range(seconds):
-        now, at_ms = state_at(second), second * 1000
-        progress.poll(at_ms, now)
+        now, at_ms, blocked = state_at(second), second * 1000, blocked_at(second)
+        watch.poll(at_ms, now)
+        progress.poll(at_ms, now := watch.attributed(at_ms, now))
+        progress.excuse(at_ms, blocked)
         commits.append((at_ms, sum(each.offset or 0 for each in now.partitions)))
         lags.append((at_ms, now.total_lag))
         trend, waits_s = trend_of(commits, lags, progress.since_ms), progress.waits_s(at_ms)
-        causes = [each.title for each in lag_causes(now, trend, (), waits_s, progress.patience_s)]
-        titles.append(causes[0] if causes else verdict(now, trend, waits_s)[1])
-    return titles
+        unstable = {"keeps_losing_members": progress.keeps_losing_members}
+        causes = dict(lag_causes(now, trend, blocked, waits_s, progress.patience_s, **unstable))
+        pages.append(causes or dict([verdict(now, trend, waits_s)[1:]]))
+    return pages
+
+
+def titles_by_second(*arguments) -> list[str]:
+    return [" + ".join(each) for each in causes_by_second(*arguments)]
 
 
 def test_a_consumer_that_hangs_at_lag_zero_is_never_green():
@@ -86,8 +93,87 @@ def test_a_busy_member_does_not_hide_a_stuck_one():
     assert titles == ["measuring"] * 12 + ["no progress"] * 8
 
 
-def test_a_member_that_works_through_one_partition_first_is_not_stuck():
-    assert titles_by_second(lambda s: at((1 + 9 * s, 900), (1, 900)), 20)[-1] == "catching up"
+def test_a_member_that_works_through_one_partition_first_still_has_a_speed():
+    titles = titles_by_second(lambda s: at((1 + 9 * s, 900), (1, 900)), 20)
+    assert titles[-1] == "no progress + catching up"
+
+
+def test_a_member_that_is_stuck_in_some_partitions_is_not_too_slow():
+    def state_at(second: int) -> GroupLag:
+        end = 2 + 10 * second
+        return at((1 + 50 * (second // 5), end), *[(min(end - 1, 301), end)] * 2)
+
+    pages = causes_by_second(state_at, 120)
+    assert {title for each in pages for title in each} == {"measuring", "keeping up", "no progress"}
+    assert "offsets in t-1, t-2 have not moved" in pages[-1]["no progress"]
+
+
+def test_a_consumer_that_hangs_before_its_first_commit_makes_no_progress():
+    titles = titles_by_second(lambda _: at((None, 900)), 14)
+    assert titles == ["no committed offset"] * 12 + ["no progress + no committed offset"] * 2
+
+
+@pytest.mark.parametrize(("every_s", "until_s"), [(1, 12), (5, 12), (30, 60), (60, 70)])
+def test_commits_without_members_show_a_standalone_consumer_until_they_stop(every_s, until_s):
+    def state_at(second: int) -> GroupLag:
+        return at((1 + min(second, 180) // every_s, 900), members="")
+
+    titles = [next(iter(each)) for each in causes_by_second(state_at, 260)]
+    running = ["standalone consumer"] * (180 + until_s - 2 * every_s)
+    assert titles == ["no members"] * 2 * every_s + running + ["no members"] * (80 - until_s)
+
+
+def test_a_standalone_consumer_can_be_too_slow():
+    titles = titles_by_second(lambda s: at((1 + s, 9 + 50 * s), members=""), 30)
+    assert titles[-1] == "standalone consumer + too slow"
+
+
+@pytest.mark.parametrize(
+    "states",
+    [
+        [(1, ""), (500, ""), (500, "")],
+        [(500, ""), (1, ""), (500, ""), (1, "")],
+        [(1, "m"), (5, "m"), (9, ""), (500, "")],
+    ],
+)
+def test_a_reset_or_a_last_commit_is_no_standalone_consumer(states):
+    titles = titles_by_second(lambda s: at((states[s][0], 900), members=states[s][1]), len(states))
+    assert titles[-1] == "no members"
+
+
+def test_the_consoles_own_resets_are_no_standalone_consumer():
+    watch = StandaloneWatch()
+    for second in range(5):
+        watch.expect_reset(1000 * second)
+        watch.poll(1000 * second, at((1 + second, 900), members=""))
+    assert not watch.is_running(5000)
+
+
+@pytest.mark.parametrize(("step", "title"), [(0, "rebalancing"), (1, "measuring")])
+def test_members_that_keep_rejoining_are_reported_unless_they_commit(step, title):
+    members = ["a", "", "b", "", "c"]
+    pages = causes_by_second(lambda s: at((1 + step * s, 900), members=members[s]), 5)
+    assert [[*each] for each in pages[2::2]] == [["measuring"], [title]]
+    assert all("max.poll.interval.ms" in each["no members"] for each in pages[1::2])
+
+
+def test_the_wait_for_transactions_says_nothing_about_the_consumer():
+    """Two transactions end after 20 and 40 seconds, and each commit follows 4 seconds later."""
+
+    def state_at(second: int) -> GroupLag:
+        return at((1 if second < 24 else 1001 if second < 44 else 2003, 2003))
+
+    titles = titles_by_second(state_at, 50, lambda s: [("t", 0)] * (s % 24 < 20 and s < 40))
+    blocked, free = ["open transaction"], ["measuring"] * 4
+    assert titles == blocked * 20 + free + blocked * 16 + free + ["keeping up"] * 6
+
+
+def test_a_share_group_that_works_behind_one_open_record_makes_progress():
+    def state_at(second: int) -> GroupLag:
+        row = PartitionProgress(TopicPartition("t", 0), 1, 900, 899 - min(second, 30), "m")
+        return at()._replace(partitions=[row], group_type="share")
+
+    assert titles_by_second(state_at, 50).index("no progress") == 42
 
 
 def test_automatic_commits_stay_green():

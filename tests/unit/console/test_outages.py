@@ -1,5 +1,6 @@
 """Tests how the console interprets and explains snapshots of a failing cluster."""
 
+from dataclasses import replace
 from uuid import UUID
 
 import pytest
@@ -86,6 +87,16 @@ def test_timeline_reports_an_isr_change_only_when_the_controller_has_made_it():
     stale = cluster(3, silent=(1,), error=NO_QUORUM)
     assert isr_events(cluster(3), stale) == []
     assert isr_events(stale, cluster(3, (2, 3))) == ["Broker 1 has left the ISR of t-0."]
+
+
+def test_the_banner_counts_as_many_partitions_as_the_clusters_page():
+    own, internal = (cluster(topic=name, **STALE) for name in ("t", "__consumer_offsets"))
+    both = replace(own, reported_topics=own.reported_topics | internal.reported_topics)
+    assert both.leader_counts[-1] == 2
+    assert failures_of(both)[2] == (
+        "No leader for 2 partitions, including 1 of internal topics.",
+        "Clients cannot write to or read from t-0.",
+    )
 
 
 def test_rate_is_unknown_while_no_counter_is_known():

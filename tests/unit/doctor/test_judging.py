@@ -75,6 +75,16 @@ def test_single_member_restart_is_not_reported_as_rebalancing() -> None:
     assert judged(*[sample("a", 10, state="PreparingRebalance")] * 2) == (["rebalancing"], [])
 
 
+def test_a_group_whose_offsets_keep_advancing_needs_no_members() -> None:
+    idle = [sample(None, 10)] * 5
+    assert not is_worth_watching(idle)
+    once = [*idle, sample(None, 20)]
+    assert is_worth_watching(once)
+    assert judged(*once) == ([], ["no-members"]), "that may have been a reset"
+    assert not is_worth_watching([*once, sample(None, 30)])
+    assert judged(*once, sample(None, 30)) == ([], [])
+
+
 def test_recent_transaction_is_a_fault_only_if_it_blocks_a_group() -> None:
     young = (OpenTransaction(PARTITION, 10, "shop", 9000, 60_000),)
     assert judged(sample("a", 100), transactions=young) == ([], ["open-transaction"])

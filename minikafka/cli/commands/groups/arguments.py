@@ -68,7 +68,8 @@ examples:
   minikafka groups reset-offsets billing --to-datetime -2h --execute
 
 An offset outside the log is moved to the log's start or end. If any selected
-partition has no leader, no offset is changed.
+partition has no leader, no offset is changed. The command refuses a group with
+members, but cannot see a consumer that uses assign(), which overwrites a reset.
 """,
     "export-offsets": """\
 Print a group's committed offsets as CSV. To restore them, pass the file to

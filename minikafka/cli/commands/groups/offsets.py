@@ -52,6 +52,12 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
         print_json({"group": options.group, "executed": is_executed, "offsets": table})
     else:
         print_table(("topic", "partition", "before", "after" if is_executed else "would be"), rows)
+    # Only watching for several seconds could show such a consumer, which would delay every script.
+    if plan.is_standalone:
+        print_message(
+            f"minikafka groups: {options.group} has never had a member; if a consumer with "
+            "assign() is running, it overwrites a reset, so stop it first"
+        )
     if plan.left_out:
         print_message(
             f"minikafka groups: the reset omits {some_of([*map(partition_name, plan.left_out)], 5)}"

@@ -6,7 +6,7 @@ import { count, fromField, plural, ZONE } from "../core/format.js";
 import { post } from "../core/server.js";
 import { field, select } from "./controls.js";
 import { openForm } from "./dialog.js";
-import { table } from "./panels.js";
+import { notice, table } from "./panels.js";
 
 const TARGETS = {
   earliest: "Earliest offset",
@@ -44,7 +44,7 @@ export function resetOffsets(id, { topics, type }, only) {
       const where = { topic: only?.topic ?? typed ?? topic, partition: only?.partition };
       return post("group/plan", { id, ...where, to, number: number ?? fromField(time) });
     },
-    next: (plan) => confirm(id, type, plan.moves),
+    next: (plan) => confirm(id, type, plan),
   });
 }
 
@@ -56,9 +56,10 @@ function effect(move) {
   return ahead > 0 ? `skips ${count(ahead)}` : `rereads ${count(-ahead)}`;
 }
 
-/** @param {string} id @param {string} type @param {Move[]} moves */
-function confirm(id, type, moves) {
+/** @param {string} id @param {string} type @param {ResetPlan} plan */
+function confirm(id, type, { moves, warning }) {
   const body = () => [
+    warning && notice("warn", warning),
     table(
       ["Partition", "#Current offset", "#New offset", "Effect"],
       moves.slice(0, MAX_ROWS).map((move) => {

@@ -13,10 +13,11 @@ import { figure, total } from "../parts/figures.js";
 import { badge, card, facts, heading, loaded, table, topicLink } from "../parts/panels.js";
 import { deleteOffsets, resetOffsets } from "../parts/reset-form.js";
 import { timeline } from "../parts/timeline.js";
-import { lostCell, stateBadge } from "./groups.js";
+import { lostCell, stateBadge, totalLag } from "./groups.js";
 
 /** @type {GroupView["verdict"]} */
 const OUTDATED = ["plain", "unknown", "The console cannot see the group at the moment."];
+const WHY_DISABLED = "why-disabled";
 
 /** @param {Query} query */
 export function groupView({ id = "", page, sort }) {
@@ -31,7 +32,7 @@ export function groupView({ id = "", page, sort }) {
       kind,
       value && mayChange() && actions(id, value),
     ),
-    loaded(group, (value) => details(id, group.error ? { ...value, verdict: OUTDATED } : value)),
+    loaded(group, (value) => details(id, group.error ? { ...value, causes: [], verdict: OUTDATED } : value)),
   ];
 }
 
@@ -48,7 +49,9 @@ function actions(id, group) {
       submit: () => post("group/delete", { id }),
       destination: () => address("groups"),
     });
+  const why = "Stop the group's members to reset its offsets or to delete it.";
   return [
+    group.memberCount > 0 && h("small.muted", { id: WHY_DISABLED }, why),
     button("Reset offsets", () => resetOffsets(id, group), idle),
     button("Delete offsets", () => deleteOffsets(id, group), { disabled: !group.topics.length }),
     button("Delete", remove, { class: "risky", ...idle }),
@@ -57,18 +60,18 @@ function actions(id, group) {
 
 /** Return the properties of a button that needs a group without members. @param {GroupView} group */
 function whenIdle({ memberCount }) {
-  return memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
+  return memberCount ? { disabled: true, "aria-describedby": WHY_DISABLED } : {};
 }
 
 /** @param {GroupView} group @param {boolean} isQueue */
 function summary(group, isQueue) {
-  const { lag, lost, isPartial, memberCount, topics } = group;
+  const { lost, isPartial, memberCount, topics } = group;
   const items = reasons(group);
   return h(
     "section.card",
     { key: "summary" },
     facts(
-      [isQueue ? "Backlog" : "Lag", total(lag, isPartial)],
+      [isQueue ? "Backlog" : "Lag", totalLag(group)],
       ["Lost", total(lost, isPartial && group.missing.length > 0)],
       ["Members", count(memberCount)],
       ["Topics", count(topics.length)],
@@ -96,7 +99,7 @@ function reasons({ causes, lost, verdict }) {
 /** @param {string} id @param {GroupView} group */
 function details(id, group) {
   const isQueue = group.type === "share";
-  const lag = total(group.lag, group.isPartial);
+  const lag = totalLag(group);
   const steps = timeline(group.timeline, "The steps of each rebalance will appear here.");
   return [
     summary(group, isQueue),

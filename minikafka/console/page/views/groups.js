@@ -30,6 +30,11 @@ export function stateBadge(state) {
   return badge(["Empty", "Dead", ""].includes(state) ? "plain" : "warn", state || "unknown");
 }
 
+/** @param {LagTotals} totals */
+export function totalLag({ lag, lagLimit, isPartial }) {
+  return lagLimit === null ? total(lag, isPartial) : `up to ${count(lagLimit)}`;
+}
+
 /** Show how many offsets were deleted unread. @param {Long | null} lost */
 export function lostCell(lost) {
   if (lost === null) return unknown();
@@ -60,7 +65,7 @@ function rows(list, query) {
       return [
         id,
         groupLink(id),
-        cell(({ lag, isPartial }) => total(lag, isPartial)),
+        cell(totalLag),
         cell(({ lost }) => lostCell(lost)),
         figures && cause(id, figures),
         stateBadge(state),
@@ -74,10 +79,11 @@ function rows(list, query) {
 }
 
 /** @param {string} id @param {GroupFigures} figures */
-function cause(id, { cause, lag }) {
-  if (cause) return badge("warn", cause);
+function cause(id, { cause, lag, members }) {
   // Only the group's page has the history that shows whether its members are slow or stuck.
-  return Number(lag) >= NOTABLE_LAG && h("a", { href: address("group", { id }) }, "Find the cause");
+  const isOpen = members > 0 && (cause !== null || Number(lag) >= NOTABLE_LAG);
+  const link = isOpen && h("a", { href: address("group", { id }) }, "Find the cause");
+  return h("div.row", null, cause && badge("warn", cause), link);
 }
 
 /** @param {GroupFigures} figures */
