@@ -1,7 +1,7 @@
 """Describes a cluster's brokers, including those that are down, and its active controller."""
 
 from collections.abc import Collection
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from minikafka.operations.errors import is_unsupported
 from minikafka.operations.liveness import describe_with_fenced
@@ -10,7 +10,11 @@ from minikafka_client import (
     ClientError,
     ClusterDescription,
     QuorumDescription,
+    Timeout,
 )
+
+SILENT_CONTROLLER: Final = "no response in time: the controller is not responding"
+"""Replaces the SDK's message, which names the broker that only forwarded the request."""
 
 
 class Broker(NamedTuple):
@@ -74,7 +78,8 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
         if is_unsupported(error):  # A ZooKeeper-based cluster reports its real controller.
             controller_id = cluster.controller_id
         else:
-            survey.record_gap("quorum", error)
+            is_silent = isinstance(error, Timeout)
+            survey.record_gap("quorum", Timeout(SILENT_CONTROLLER) if is_silent else error)
     return ClusterOverview(cluster.cluster_id, controller_id, _brokers(cluster), quorum)
 
 

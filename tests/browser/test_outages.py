@@ -82,3 +82,18 @@ def test_every_page_is_red_and_unknown_is_not_zero_until_the_cluster_recovers(pa
         client.until(lambda view: view["missing"], "groups")
         client.until(lambda lags: dict(lags).get("g") is None, "groups/lags")
     expect(banner).to_have_count(0)
+
+
+def test_the_broker_that_waits_for_a_frozen_controller_is_not_blamed(page, url, cluster):
+    controller = in_other_thread(cluster.controller)
+    voter, healthy = (node for node in cluster.addresses if node != controller)
+    page.goto(f"{url}#/cluster")
+    expect(page.locator(".broker .badge")).to_have_text(["up"] * 3)
+    # With a second voter frozen, no election ends the wait.
+    with cluster.faults.pause(controller), cluster.faults.pause(voter):
+        notice = page.locator(".notice.warn", has_text="The quorum could not be described")
+        expect(notice).to_contain_text("the controller is not responding")
+        expect(notice).not_to_contain_text(cluster.addresses[healthy])
+        expect(
+            page.locator(".broker", has_text=f"Broker {healthy}").locator(".badge")
+        ).to_have_text("up")

@@ -8,7 +8,8 @@ from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
 from minikafka.doctor import Report, examine_cluster
-from minikafka_client import QuorumDescription
+from minikafka.operations.cluster import SILENT_CONTROLLER
+from minikafka_client import QuorumDescription, Timeout
 
 _EXAMINED_A_SECOND: Final = 25
 _DOCTOR_TIMEOUT_S: Final = 2.5
@@ -39,7 +40,7 @@ async def overview(session: Session, _: Arguments) -> Json:
     """
     topology = await session.topology()
     error = topology.quorum_error
-    why = str(error).removeprefix("quorum: ")
+    why = SILENT_CONTROLLER if isinstance(error, Timeout) else str(error).removeprefix("quorum: ")
     return {
         "id": topology.cluster_id,
         "brokers": describe_brokers(session, topology),

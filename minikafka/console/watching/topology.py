@@ -155,11 +155,12 @@ async def read_topology(
     else:
         known = [last.source_broker, *(each for each in last.live if each != last.source_broker)]
     quorum = quorum_error = None
+    others: list[int] = []
     try:
         source_broker, quorum = await calls.first(
             known, lambda node: admin.describe_quorum(node_id=node, timeout_ms=_QUORUM_TIMEOUT_MS)
         )
-        known = [source_broker]
+        known, others = [source_broker], [each for each in known if each != source_broker]
     except ClientError as error:
         quorum_error = error
 
@@ -169,7 +170,13 @@ async def read_topology(
         cluster_id, brokers = await describe_brokers(Survey(admin), node)
         return cluster_id, brokers, topics
 
-    source_broker, (cluster_id, brokers, topics) = await calls.first(known, ask)
+    try:
+        source_broker, (cluster_id, brokers, topics) = await calls.first(known, ask)
+    except ClientError:
+        if not others:
+            raise
+        # The preferred broker has just failed, which says nothing about the others.
+        source_broker, (cluster_id, brokers, topics) = await calls.first(others, ask)
     found = Topology(source_broker, cluster_id, brokers, quorum, quorum_error, topics)
     calls.failed.intersection_update(found.live)
     await calls.each(

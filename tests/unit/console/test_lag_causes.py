@@ -20,8 +20,8 @@ def group(*lags: int, owner: str | None = "m", state: str = "Stable") -> GroupLa
 @pytest.mark.parametrize(
     ("lagging", "trend", "titles"),
     [
-        (group(0, 0, state="Empty"), None, []),
-        (group(5, 5, state="Empty"), Trend(30, 0, 0), ["no members"]),
+        (group(0, 0, owner=None, state="Empty"), None, []),
+        (group(5, 5, owner=None, state="Empty"), Trend(30, 0, 0), ["no members"]),
         (group(5, 5, owner=None, state="PreparingRebalance"), None, ["rebalancing"]),
         (group(500, 5, owner=None), None, ["unassigned partitions"]),
         (group(500, 5), None, ["mostly one partition"]),
