@@ -32,7 +32,9 @@ export function groupView({ id = "", page, sort }) {
       kind,
       value && mayChange() && actions(id, value),
     ),
-    loaded(group, (value) => details(id, group.error ? { ...value, causes: [], verdict: OUTDATED } : value)),
+    loaded(group, (value) =>
+      details(id, group.error ? { ...value, causes: [], verdict: OUTDATED } : value),
+    ),
   ];
 }
 
