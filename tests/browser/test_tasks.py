@@ -57,7 +57,7 @@ def test_group_that_is_furthest_behind_is_found_and_one_partition_is_reset(page,
     expect(page.locator("[aria-sort=descending]")).to_have_text("Lag")
     page.get_by_role("link", name="archive").click()
     reasons = page.get_by_role("list", name="Why it is behind")
-    expect(reasons).to_contain_text("No consumer is running")
+    expect(reasons).to_contain_text("the group has no members")
     expect(reasons).to_contain_text("deleted 300 offsets")
     click(page, "Lag")
     expect(column(page)).to_have_text(["invoices-1", "invoices-0"])

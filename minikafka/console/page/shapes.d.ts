@@ -248,7 +248,13 @@ type SchemaView = SchemaVersion & {
 };
 
 /** If `isPartial` is true, the totals leave out the partitions that are unavailable. */
-type LagTotals = { lag: Long | null; lost: Long | null; isPartial: boolean };
+type LagTotals = {
+  lag: Long | null;
+  /** The most that `lag` can be, if it is unknown only because the group has not committed. */
+  lagLimit: Long | null;
+  lost: Long | null;
+  isPartial: boolean;
+};
 type GroupFigures = LagTotals & {
   members: number;
   topics: string[];
@@ -299,6 +305,7 @@ type GroupView = Incomplete &
     timeline: TimelineEvent[];
   };
 type Move = { topic: string; partition: number; old: Long | null; new: Long };
+type ResetPlan = { moves: Move[]; warning: string | null };
 
 type Transaction = {
   id: string;

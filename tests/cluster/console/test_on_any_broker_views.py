@@ -74,7 +74,7 @@ def test_reset_commits_the_planned_offsets(console, topic, admin, producer):
     producer.send_many(name, [b"v"] * 5)
     admin.alter_group_offsets(name, {here: 2, there: 0})
     plan = console.post("group/plan", id=name, topic=name, to="latest")
-    assert plan == {"moves": [{"topic": name, "partition": 0, "old": "2", "new": "5"}]}
+    assert plan["moves"] == [{"topic": name, "partition": 0, "old": "2", "new": "5"}]
     producer.send(name, b"written meanwhile")
     assert admin.list_group_offsets(name) == {here: 2, there: 0}
     console.post("group/reset", id=name, **plan)
