@@ -100,6 +100,7 @@ class TransactionHandle[K = bytes, V = bytes]:
         keys: Sequence[K | None] | None = None,
         headers: HeadersLike = (),
         partition: int | None = None,
+        timestamps_ms: Sequence[int | None] | None = None,
         timeout_ms: float | None = None,
     ) -> list[SentBatch]:
         """Send many records in this transaction, and wait for all of them.
@@ -109,9 +110,11 @@ class TransactionHandle[K = bytes, V = bytes]:
         outbox = self._outbox
         with self._handle._start_call("send_many"):
             raw_keys, raw_values = outbox.serialize_all(topic, keys, values)
-            send = partial(self._handle.send_many, topic, raw_values, keys=raw_keys)
-            call = partial(send, headers=headers, partition=partition, timeout_ms=timeout_ms)
-            return list(outbox.call(call))
+            send = partial(
+                self._handle.send_many, topic, raw_values, keys=raw_keys, headers=headers
+            )
+            call = partial(send, partition=partition, timestamps_ms=timestamps_ms)
+            return list(outbox.call(partial(call, timeout_ms=timeout_ms)))
 
     def send_offsets(
         self,

@@ -114,6 +114,7 @@ class TransactionHandle[K = bytes, V = bytes]:
         keys: Sequence[K | None] | None = None,
         headers: HeadersLike = (),
         partition: int | None = None,
+        timestamps_ms: Sequence[int | None] | None = None,
         timeout_ms: float | None = None,
     ) -> list[SentBatch]:
         """Send many records to one topic in this transaction, and wait until all are acknowledged.
@@ -121,10 +122,10 @@ class TransactionHandle[K = bytes, V = bytes]:
         The commit fails if this call is still running, was cancelled or has raised. The exception
         is a call that rejects its arguments or cannot serialize them before it has queued a record.
 
-        `topic`, `values`, `keys`, `headers`, `partition`, `timeout_ms`, the result and the
-        exceptions are as in `Producer.send_many`.
+        `topic`, `values`, `keys`, `headers`, `partition`, `timestamps_ms`, `timeout_ms`, the result
+        and the exceptions are as in `Producer.send_many`.
         """
-        call = topic, values, keys, headers, partition, timeout_ms
+        call = topic, values, keys, headers, partition, timestamps_ms, timeout_ms
         return await send_many(self._pipeline, self._traced, *call, self._transaction)
 
     @_must_finish

@@ -279,3 +279,35 @@ async def test_lost_response_from_a_recreated_topic_causes_no_duplicate(world, m
         monkeypatch.setattr(Sender, "_on_response", lose_response)
         await producer.send("t", b"once")
     assert await world.stored() == [b"once"]
+
+
+@simulated(1)
+async def test_send_many_gives_each_record_its_timestamp(world):
+    await world.create([1])
+    times = [1_700_000_000_000 - number for number in range(5000)]
+    async with Producer(world.bootstrap, buffer_bytes=1 << 16) as producer:
+        before_ms = (await producer.send("t", b"")).timestamp_ms
+        await producer.send_many("t", [b""] * 5002, timestamps_ms=[*times, 0, None])
+    async with Consumer(world.bootstrap) as consumer:
+        consumer.assign([TopicPartition("t", 0)])
+        consumer.seek(TopicPartition("t", 0), 1)
+        stored = []
+        while len(stored) < 5002:
+            stored += [each.timestamp_ms for each in await consumer.next_batch()]
+    assert stored[:-1] == [*times, 0]
+    assert stored[-1] >= before_ms
+
+
+@simulated(1)
+async def test_send_many_sends_nothing_if_a_timestamp_is_invalid(world):
+    await world.create([1])
+    async with Producer(world.bootstrap) as producer:
+        for times, kind, text in (
+            ([1, 1.5], TypeError, "timestamp_ms must be int, not float"),
+            ([1, -2], ConfigError, "timestamp_ms is -2"),
+            ([1], ConfigError, "1 timestamps for 2 values"),
+            (1, TypeError, "one timestamp for each value"),
+        ):
+            with pytest.raises(kind, match=text):
+                await producer.send_many("t", [b"a", b"b"], timestamps_ms=times)
+    assert await world.stored() == []
