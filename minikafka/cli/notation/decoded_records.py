@@ -14,7 +14,8 @@ from collections.abc import Collection, Mapping
 from uuid import UUID
 
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
-from minikafka.records.json_records import Line, bytes_json, object_members, parse_record
+from minikafka.records.json_input import Line, object_members, parse_record
+from minikafka.records.json_records import bytes_json
 from minikafka_client import ConsumerRecord
 
 

@@ -5,7 +5,7 @@ from typing import Final
 
 from minikafka.operations.schema_codecs.codecs import Codec, SchemaCodecs
 from minikafka.operations.schema_codecs.documents import Document, Encoded, Part
-from minikafka.records.json_records import Line
+from minikafka.records.json_input import Line
 from minikafka.records.record import Record
 from minikafka_client import ConsumerRecord, SchemaRegistryError
 from minikafka_client.schema_registry import topic_name_strategy

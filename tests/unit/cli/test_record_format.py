@@ -5,7 +5,7 @@ import pytest
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_format, compile_input
-from minikafka.records.json_records import Line
+from minikafka.records.json_input import Line
 from minikafka_client import ConsumerRecord
 
 RECORD = ConsumerRecord("t", 3, 42, 1760000000000, b"k", b"v\xff", (("a", b"1"), ("n", None)))

@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.records.json_records import Line, parse_record, record_json
+from minikafka.records.json_input import Line, parse_record
+from minikafka.records.json_records import record_json
 
 DATA = st.none() | st.binary()
 HEADERS = st.lists(st.tuples(st.text(), DATA), max_size=3).map(tuple)

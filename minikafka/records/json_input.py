@@ -1,0 +1,192 @@
+"""Parses the input of `produce --json`, whose format `json_records` describes.
+
+The parser also accepts the output of `kcat -J`. That format uses the fields `payload` and `ts`,
+puts all header names and values in one flat list, and writes raw bytes into strings even if they
+are not valid UTF-8. It accepts rpk's headers, which are objects with `key` and `value`, and takes a
+key or value that is a JSON object or array as the text of that document.
+"""
+
+import json
+import re
+from base64 import b64decode
+from binascii import Error as Base64Error
+from typing import Any, Final, NamedTuple
+
+from minikafka.records.json_records import Json, bytes_json
+from minikafka.records.json_text import check_json
+
+_SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
+_SECONDS: Final = range(10**8, 10**10)
+"""The timestamps that are between 1973 and 2286 in seconds, and in 1970 in milliseconds."""
+_OMIT_JSON: Final = "to send each line as a record's value, omit --json"
+
+
+class Line(NamedTuple):
+    """A record parsed from one input line of `produce --json`. Fields that the line does not
+    specify are None or empty.
+    """
+
+    value: bytes | None
+    key: bytes | None = None
+    headers: tuple[tuple[str, bytes | None], ...] = ()
+    partition: int | None = None
+    timestamp_ms: int | None = None
+    topic: str | None = None
+    is_copy: bool = False
+    """Whether `topic` and `partition` describe the record's origin rather than its destination."""
+
+
+def parse_record(text: bytes) -> Line:
+    """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
+    if b"\0" in text:
+        raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
+    line = text.decode("utf-8-sig", "surrogateescape")
+    try:
+        found = json.loads(line)
+    except (json.JSONDecodeError, RecursionError) as error:
+        raise ValueError(
+            f"the line is not valid JSON ({error}); put each record on one line, as `jq -c .` does"
+        ) from None
+    if not isinstance(found, dict):
+        raise ValueError(f"the line is not a JSON object; {_OMIT_JSON}")
+    if documents := [name for name in ("key", "value", "payload") if _is_document(found.get(name))]:
+        # Use the text of the line, because parsing has rounded the numbers.
+        members = object_members(line)
+        found |= {name: members[name] for name in documents}
+    if "payload" in found:
+        return _kcat_record(found)
+    return _record(found)
+
+
+def object_members(text: str) -> dict[str, str]:
+    """Split a JSON object into a dict that maps each key to the unparsed JSON text of its value.
+
+    Raises `ValueError` if `text` is not a JSON object.
+    """
+    check_json(text)
+    if not text.lstrip().startswith("{"):
+        raise ValueError("the line is not a JSON object")
+    decoder, end = json.JSONDecoder(parse_int=len), 0
+    pieces: list[str] = []
+    while (separator := _SEPARATOR.match(text, end)) and "}" not in separator[0]:
+        start = separator.end()
+        if text[start] == "}":
+            break
+        end = decoder.raw_decode(text, start)[1]
+        pieces.append(text[start:end])
+    return dict(zip(map(json.loads, pieces[::2]), pieces[1::2], strict=True))
+
+
+def require_milliseconds(timestamp: int | None) -> None:
+    """Raise `ValueError` if the timestamp for a new record appears to be in seconds.
+
+    The record would be dated 1970, and retention could delete it within minutes.
+    """
+    if timestamp is not None and timestamp in _SECONDS:
+        raise ValueError(
+            f"the timestamp {timestamp} appears to be in seconds; write it in milliseconds, as "
+            f"{timestamp}000"
+        )
+
+
+def _is_document(value: Any) -> bool:
+    return isinstance(value, list) or (isinstance(value, dict) and "base64" not in value)
+
+
+def _kcat_record(found: Json) -> Line:
+    def raw(value: Any) -> Any:
+        is_text = isinstance(value, str)
+        return bytes_json(value.encode("utf-8", "surrogateescape")) if is_text else value
+
+    if "value" in found:
+        raise ValueError("a record cannot have both 'value' and 'payload'")
+    headers = found.pop("headers", None) or []
+    if isinstance(headers, dict):  # name: values
+        pairs = [(name, v) for name, values in headers.items() for v in _listed(values)]
+    elif isinstance(headers, list) and len(headers) % 2 == 0:
+        pairs = list(zip(headers[::2], headers[1::2], strict=True))
+    else:
+        raise ValueError("headers must be a list of alternating names and values")
+    ours = {
+        "value": raw(found.pop("payload")),
+        "key": raw(found.pop("key", None)),
+        "timestamp": found.pop("ts", None),
+        "headers": [(name, raw(value)) for name, value in pairs],
+    }
+    rest = {name: value for name, value in found.items() if name not in ("tstype", "broker")}
+    return _record(ours | rest)._replace(is_copy=True)
+
+
+def _listed(values: Any) -> list[Any]:
+    return values if isinstance(values, list) else [values]
+
+
+def _record(found: Json) -> Line:
+    unknown = found.keys() - _FIELDS
+    if unknown & {"keySchema", "valueSchema"}:
+        raise ValueError(
+            "the line was decoded with a schema registry; to encode it again, add `--encode both`"
+        )
+    if unknown:
+        raise ValueError(
+            f"unknown field {min(unknown)!r}; a line may have the fields {', '.join(_FIELDS)}; "
+            f"{_OMIT_JSON}"
+        )
+    timestamp = _number("timestamp", found.get("timestamp"))
+    if "offset" not in found:  # An exported record keeps its timestamp, whatever it is.
+        require_milliseconds(timestamp)
+    headers = found.get("headers") or []
+    if isinstance(headers, dict):
+        headers = list(headers.items())
+    elif not isinstance(headers, list):
+        raise ValueError("headers must be a list of [name, value] pairs, or an object")
+    return Line(
+        _bytes_of("value", found.get("value")),
+        _bytes_of("key", found.get("key")),
+        tuple(_header(each) for each in headers),
+        _number("partition", found.get("partition")),
+        None if timestamp == -1 else timestamp,  # A record without a timestamp is exported with -1.
+        _text("topic", found.get("topic")),
+    )
+
+
+_FIELDS = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
+
+
+def _bytes_of(name: str, value: Any) -> bytes | None:
+    if value is None:
+        return None
+    if isinstance(value, str):
+        try:
+            return value.encode()
+        except UnicodeEncodeError:
+            raise ValueError(
+                f'{name} is not UTF-8; write binary data as {{"base64": "…"}}'
+            ) from None
+    if isinstance(value, dict) and value.keys() == {"base64"} and isinstance(value["base64"], str):
+        try:
+            return b64decode(value["base64"], validate=True)
+        except Base64Error as error:
+            raise ValueError(f"{name}: {error}") from error
+    raise ValueError(f'{name} must be a string, null or {{"base64": "…"}}; write it as a string')
+
+
+def _header(pair: Any) -> tuple[str, bytes | None]:
+    if isinstance(pair, dict) and pair.keys() <= {"key", "value"}:
+        pair = pair.get("key"), pair.get("value")
+    if not isinstance(pair, list | tuple) or len(pair) != 2 or not isinstance(pair[0], str):
+        raise ValueError('each header must be a [name, value] pair or {"key": …, "value": …}')
+    _bytes_of("a header's name", pair[0])
+    return pair[0], _bytes_of(f"header {pair[0]}", pair[1])
+
+
+def _number(name: str, value: Any) -> int | None:
+    if value is None or (isinstance(value, int) and not isinstance(value, bool)):
+        return value
+    raise ValueError(f"{name} must be an integer")
+
+
+def _text(name: str, value: Any) -> str | None:
+    if value is None or isinstance(value, str):
+        return value
+    raise ValueError(f"{name} must be a string")
