@@ -10,12 +10,14 @@ import json
 import re
 from base64 import b64decode
 from binascii import Error as Base64Error
+from json.scanner import make_scanner
 from typing import Any, Final, NamedTuple
 
 from minikafka.records.json_records import Json, bytes_json
 from minikafka.records.json_text import check_json
 
 _SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
+_scan: Final = make_scanner(json.JSONDecoder())
 _SECONDS: Final = range(10**8, 10**10)
 """The timestamps that are between 1973 and 2286 in seconds, and in 1970 in milliseconds."""
 _OMIT_JSON: Final = "to send each line as a record's value, omit --json"
@@ -36,17 +38,28 @@ class Line(NamedTuple):
     """Whether `topic` and `partition` describe the record's origin rather than its destination."""
 
 
-def parse_record(text: bytes) -> Line:
-    """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
-    if b"\0" in text:
+def parse_line(line: str) -> Any:
+    """Parse one line of JSON Lines. Raises `ValueError` if it is not valid JSON."""
+    try:  # `json.loads` also skips white space, which doubles the cost of a short line.
+        found, end = _scan(line, 0)
+        if end == len(line):
+            return found
+    except StopIteration, ValueError, RecursionError:
+        pass
+    if "\0" in line:
         raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
-    line = text.decode("utf-8-sig", "surrogateescape")
     try:
-        found = json.loads(line)
+        return json.loads(line)
     except (json.JSONDecodeError, RecursionError) as error:
         raise ValueError(
             f"the line is not valid JSON ({error}); put each record on one line, as `jq -c .` does"
         ) from None
+
+
+def parse_record(text: bytes) -> Line:
+    """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
+    line = text.decode("utf-8", "surrogateescape").removeprefix("\ufeff")
+    found = parse_line(line)
     if not isinstance(found, dict):
         raise ValueError(f"the line is not a JSON object; {_OMIT_JSON}")
     if documents := [name for name in ("key", "value", "payload") if _is_document(found.get(name))]:

@@ -1,5 +1,6 @@
 """Parses the times and durations that the commands accept, and formats timestamps."""
 
+import math
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -10,7 +11,12 @@ from minikafka.runtime.clock import WallClock
 from minikafka.text.durations import seconds
 
 _YEAR_10000_MS: Final = 253_402_300_800_000
-_TIMESTAMP: Final = r"([0-9]{9,})(?:\.([0-9]+))?"
+_YEAR_1980_MS: Final = 315_532_800_000
+_FOURTEEN_DIGITS: Final = 10**13
+_TIMESTAMP: Final = re.compile(r"([0-9]{9,})(?:\.([0-9]+))?")
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_NAIVE_EPOCH: Final = datetime(1970, 1, 1)
+_MILLISECOND: Final = timedelta(milliseconds=1)
 
 
 def time_ms(text: str, option: str) -> int:
@@ -34,7 +40,7 @@ def time_text(timestamp_ms: int, precision: str = "milliseconds") -> str:
     """Format a timestamp as ISO 8601 in UTC, or as a number if it is negative or too large."""
     if not 0 <= timestamp_ms < _YEAR_10000_MS:
         return str(timestamp_ms)
-    time = datetime(1970, 1, 1) + timedelta(milliseconds=timestamp_ms)
+    time = _NAIVE_EPOCH + timedelta(milliseconds=timestamp_ms)
     return f"{time.isoformat(timespec=precision)}Z"
 
 
@@ -59,7 +65,7 @@ def date_ms(text: str, option: str) -> int:
     A date such as 2026-01-31T12:00 is in UTC unless it has a suffix such as +02:00. Raises
     UsageError for invalid text.
     """
-    if timestamp := re.fullmatch(_TIMESTAMP, text):
+    if timestamp := _TIMESTAMP.fullmatch(text):
         return _timestamp_ms(timestamp[1], timestamp[2], option)
     if text == "now":
         return WallClock().now_ms()
@@ -67,11 +73,43 @@ def date_ms(text: str, option: str) -> int:
         # A relative time needs its unit, because -1 and -2 have other meanings in Kafka's tools.
         if text.startswith("-") and text[-1].isalpha():
             return max(0, WallClock().now_ms() - round(1000 * seconds(text[1:])))
-        time = datetime.fromisoformat(text)
+        # Brokers treat negative timestamps as special. For example, -1 means the end of the log.
+        return max(0, _iso_ms(text))
     except ValueError:
         forms = "a timestamp, a date such as 2026-01-31T12:00 or a relative time such as -2h"
         raise UsageError(f"{option}: {text!r} is not {forms}") from None
-    if time.tzinfo is None:
-        time = time.replace(tzinfo=UTC)
-    # Brokers treat negative timestamps as special values. For example, -1 means the end of the log.
-    return max(0, round(time.timestamp() * 1000))
+
+
+def record_time_ms(value: object) -> int:
+    """Convert a JSON value, which is a date or milliseconds since the epoch, to a record's time.
+
+    It is stricter than `date_ms`, because a wrong guess would be stored. The text of a ValueError
+    continues the words "the time is 5, which".
+    """
+    if type(value) is str:
+        if timestamp := _TIMESTAMP.fullmatch(value):  # Protobuf's JSON quotes 64-bit numbers.
+            return record_time_ms(float(timestamp[1]))
+        try:
+            found = _iso_ms(value)
+        except ValueError:
+            raise ValueError("is not an ISO 8601 time such as 2026-01-31T12:00:00Z") from None
+        if found < 0:
+            raise ValueError("is before 1970, the earliest time that a record can have")
+        return found
+    if type(value) is not int and (type(value) is not float or not math.isfinite(value)):
+        raise ValueError("is neither an ISO 8601 time nor a number of milliseconds")
+    if value < _YEAR_1980_MS:
+        raise ValueError("is before 1980 in milliseconds; if it is in seconds, multiply it by 1000")
+    if value >= _FOURTEEN_DIGITS:
+        raise ValueError("has more than 13 digits; convert it to milliseconds since 1970")
+    return int(value)
+
+
+def _iso_ms(text: str) -> int:
+    """Parse an ISO 8601 date or time, which is in UTC unless it has an offset, or raise
+    ValueError.
+    """
+    if text[10:11] in ("+", "-"):  # Python would take a date's offset for its time of day.
+        raise ValueError("an offset needs a time of day")
+    time = datetime.fromisoformat(text)
+    return (time - (_NAIVE_EPOCH if time.tzinfo is None else _EPOCH)) // _MILLISECOND

@@ -125,20 +125,9 @@ class Fields:
             return [decoded and decoded.text for decoded in map(self._decoder.header, found)]
         if path.root not in self._documents:
             self._documents[path.root] = self._parsed(self._part(path.root))
-        values = [self._documents[path.root]]
-        self.is_unreadable |= bool(path.steps) and isinstance(values[0], str)
-        # As in JSONPath, `$` is the document itself, unless that has a field of this name.
-        is_rooted = path.steps[:1] == ("$",) and not any(
-            type(each) is dict and "$" in each for each in items(values)
-        )
-        for step in path.steps[is_rooted:]:
-            if isinstance(step, int):
-                values = [each[step] for each in values if type(each) is list and step < len(each)]
-            else:
-                values = [
-                    each[step] for each in items(values) if type(each) is dict and step in each
-                ]
-        return values
+        document = self._documents[path.root]
+        self.is_unreadable |= bool(path.steps) and isinstance(document, str)
+        return values_at(document, path.steps)
 
     @property
     def has_read_fields(self) -> bool:
@@ -167,6 +156,28 @@ class Fields:
             return _JSON.decode(decoded.text)
         except ValueError, RecursionError:
             return decoded.text
+
+
+def values_at(document: Any, steps: tuple[str | int, ...]) -> list[Any]:
+    """Return all values that a parsed JSON document has at the end of a path's `steps`."""
+    found = document
+    for step in steps:  # Most paths only lead through objects, which needs no lists.
+        if type(found) is not dict or step not in found:
+            break
+        found = found[step]
+    else:
+        return [found]
+    values = [document]
+    # As in JSONPath, `$` is the document itself, unless that has a field of this name.
+    is_rooted = steps[0] == "$" and not any(
+        type(each) is dict and "$" in each for each in items(values)
+    )
+    for step in steps[is_rooted:]:
+        if isinstance(step, int):
+            values = [each[step] for each in values if type(each) is list and step < len(each)]
+        else:
+            values = [each[step] for each in items(values) if type(each) is dict and step in each]
+    return values
 
 
 def items(values: list[Any]) -> list[Any]:

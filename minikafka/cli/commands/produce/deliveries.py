@@ -17,7 +17,17 @@ class Deliveries:
         self.recent: list[Delivery | None] = []
         """The handle of each input record since the last flush, or None for a skipped line."""
         self.failed_count = 0
+        self._skipped_count = 0
         self._earlier_count = self._size_bytes = self._read_count = 0
+
+    @property
+    def sent_count(self) -> int:
+        return self._earlier_count + len(self.recent) - self._skipped_count
+
+    def skip(self) -> None:
+        """Note a line that holds no record."""
+        self.recent.append(None)
+        self._skipped_count += 1
 
     async def trim(self, producer: Producer, read_bytes: int) -> None:
         """Count a read of the input. If many handles are kept, wait for them and drop them."""

@@ -1,5 +1,7 @@
 """Looks up what `minikafka produce` checks before it copies records, if the brokers tell."""
 
+from __future__ import annotations
+
 from typing import Final
 
 import minikafka_client
@@ -9,23 +11,40 @@ from minikafka_client import ClientError
 _TIMEOUT_MS: Final = 5_000
 
 
-async def topic_configs(bootstrap: str, arguments: Arguments, topic: str) -> dict[str, str | None]:
-    """Return a topic's configs, or none if that fails. A producer may lack DESCRIBE_CONFIGS."""
-    try:
-        # The SDK imports its admin client on first use, and most runs do not need it.
-        async with minikafka_client.Admin(bootstrap, **admin_arguments(arguments)) as admin:
-            kind = minikafka_client.ResourceType.TOPIC
+class Lookups:
+    """Asks about topics with one admin client, which connects at the first lookup."""
+
+    def __init__(self, bootstrap: str, arguments: Arguments) -> None:
+        self._bootstrap, self._arguments = bootstrap, arguments
+        self._admin: minikafka_client.Admin | None = None
+
+    async def close(self) -> None:
+        if self._admin is not None:
+            await self._admin.close()
+
+    async def topic_configs(self, topic: str) -> dict[str, str | None]:
+        """Return a topic's configs, or none if that fails. A producer may lack DESCRIBE_CONFIGS."""
+        try:
+            admin, kind = await self._started(), minikafka_client.ResourceType.TOPIC
             found = await admin.describe_configs(kind, topic, timeout_ms=_TIMEOUT_MS)
-    except ClientError:
-        return {}
-    return {key: entry.value for key, entry in found.items()}
+        except ClientError:
+            return {}
+        return {key: entry.value for key, entry in found.items()}
 
-
-async def partition_count(bootstrap: str, arguments: Arguments, topic: str) -> int | None:
-    """Return a topic's number of partitions, or None if that fails. No topic is created."""
-    try:
-        async with minikafka_client.Admin(bootstrap, **admin_arguments(arguments)) as admin:
+    async def partition_count(self, topic: str) -> int | None:
+        """Return a topic's number of partitions, or None if that fails. No topic is created."""
+        try:
+            admin = await self._started()
             found = (await admin.describe_topics([topic], timeout_ms=_TIMEOUT_MS))[topic]
-    except ClientError:
-        return None
-    return None if isinstance(found, ClientError) else len(found.partitions)
+        except ClientError:
+            return None
+        return None if isinstance(found, ClientError) else len(found.partitions)
+
+    async def _started(self) -> minikafka_client.Admin:
+        if self._admin is None:
+            # The SDK imports its admin client on first use, and most runs do not need it.
+            self._admin = minikafka_client.Admin(
+                self._bootstrap, **admin_arguments(self._arguments)
+            )
+        await self._admin.start()
+        return self._admin

@@ -1,0 +1,90 @@
+"""Reads the JSON Lines that `minikafka produce --key-field PATH --time-field PATH` imports."""
+
+import json
+from typing import Any, Final
+
+from minikafka.cli.exits import UsageError
+from minikafka.cli.notation.times import record_time_ms
+from minikafka.operations.errors import FilterError
+from minikafka.operations.selecting.fields import Path, read_path, summary, values_at
+from minikafka.records.json_input import Line, parse_line
+
+_SHOWN_CHARACTERS: Final = 80
+
+
+class Rows:
+    """Turns each line into a record whose value is that line. The constructor raises UsageError for
+    an invalid path, and the methods raise ValueError for an invalid line.
+    """
+
+    def __init__(self, key_field: str | None, time_field: str | None) -> None:
+        self._key = None if key_field is None else _path(key_field, "--key-field")
+        self._time = None if time_field is None else _path(time_field, "--time-field")
+
+    def parse(self, data: bytes) -> Line:
+        data = data.removesuffix(b"\r")  # JSON Lines may end with CRLF.
+        try:
+            row = parse_line(data.decode())
+        except UnicodeDecodeError:
+            raise ValueError("the line is not UTF-8; save the file in that encoding") from None
+        key = self._key and _key(_field(row, self._key), self._key)
+        timestamp_ms = self._time and _time_ms(_field(row, self._time), self._time)
+        return Line(data, key, (), None, timestamp_ms)
+
+    def key_document(self, data: bytes) -> bytes:
+        """Return a valid line's key as JSON, which keeps "7" and 7 apart for a schema."""
+        assert self._key is not None, "only --key-field takes a key from the line"
+        return json.dumps(_field(parse_line(data.decode()), self._key)).encode()
+
+
+def _path(text: str, option: str) -> Path:
+    try:
+        path, end = read_path(text, 0)
+    except FilterError as error:
+        raise UsageError(f"{option}: {error}") from None
+    if end < len(text):
+        raise UsageError(
+            f"{option}: {text!r} is not one path such as device.id; put quotes around a name that "
+            """contains spaces or punctuation, as in '"device id"'"""
+        )
+    if path.root != "value" or not path.steps:
+        raise UsageError(
+            f"{option}: {text} stands for a part of the record, as in --filter; for the line's "
+            f"field of that name, write value.{text}"
+        )
+    return path
+
+
+def _field(row: Any, path: Path) -> Any:
+    values = values_at(row, path.steps)
+    if len(values) == 1:
+        return values[0]
+    if not values:
+        raise ValueError(f"the field {path.text} is missing from {_shown(row)}")
+    raise ValueError(
+        f"the field {path.text} has {len(values)} values; choose an array's item as in [0], or "
+        "put each item on a line of its own, as `jq -c '.[]'` does"
+    )
+
+
+def _key(value: Any, path: Path) -> bytes:
+    if type(value) is int:
+        return b"%d" % value
+    if type(value) is not str:
+        raise ValueError(f"the key {path.text} is {_shown(value)}, not a string or an integer")
+    try:
+        return value.encode()
+    except UnicodeEncodeError:
+        raise ValueError(f"the key {path.text} contains half of a surrogate pair") from None
+
+
+def _time_ms(value: Any, path: Path) -> int:
+    try:
+        return record_time_ms(value)
+    except ValueError as error:
+        raise ValueError(f"the time {path.text} is {_shown(value)}, which {error}") from None
+
+
+def _shown(value: Any) -> str:
+    text = summary(value, depth=1)
+    return text if len(text) <= _SHOWN_CHARACTERS else f"{text[:_SHOWN_CHARACTERS]}…"
