@@ -39,6 +39,13 @@ def values(stage):
     return [each.value for each in stage.records()]
 
 
+def test_send_many_takes_timestamps(stage, producer):
+    with producer.transaction() as handle:
+        handle.send_many(stage.topic, [b"a", b"b"], timestamps_ms=[2, 1])
+        producer.send_many(stage.topic, [b"c"], timestamps_ms=[3])
+    assert [each.timestamp_ms for each in stage.records()] == [2, 1, 3]
+
+
 @pytest.mark.parametrize(
     "options", [{}, {"tracer": W3CTracer()}, {"partitioner": lambda *_: 0}], ids=list
 )
