@@ -10,16 +10,31 @@ import json
 import re
 from base64 import b64decode
 from binascii import Error as Base64Error
+from collections.abc import Callable
 from json.scanner import make_scanner
 from typing import Any, Final, NamedTuple
 
 from minikafka.records.json_records import Json, bytes_json
 from minikafka.records.json_text import check_json
 
-_SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
+type Scanner = Callable[[str, int], tuple[Any, int]]
+
+_SPACE: Final = r"[ \t\r\n]*+"
+_NAME: Final = rf'{_SPACE}"([^"\\]*+(?:\\.[^"\\]*+)*+)"{_SPACE}:{_SPACE}'
+_FIRST_MEMBER: Final = re.compile(rf"{_SPACE}\{{{_NAME}")
+_NEXT_MEMBER: Final = re.compile(rf"{_SPACE},{_NAME}")
+_OBJECT_END: Final = re.compile(rf"{_SPACE}\}}{_SPACE}")
+_EMPTY_OBJECT: Final = re.compile(rf"{_SPACE}\{{{_OBJECT_END.pattern}")
+_OBJECT_VALUE: Final = re.compile(r'"value": ?\{(?!"base64")')
+_DATA_FIELDS: Final = frozenset(("key", "value", "payload"))
+_FIELDS: Final = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
+_KNOWN_FIELDS: Final = frozenset(_FIELDS)
+_skim: Final = make_scanner(json.JSONDecoder(parse_int=len))
+"""It accepts integers of any length, but does not return their values."""
 _scan: Final = make_scanner(json.JSONDecoder())
-_SECONDS: Final = range(10**8, 10**10)
-"""The timestamps that are between 1973 and 2286 in seconds, and in 1970 in milliseconds."""
+_SECONDS_MIN: Final = 10**8
+_SECONDS_MAX: Final = 10**10
+"""Timestamps within these limits are from 1973 to 2286 in seconds, and in 1970 in milliseconds."""
 _OMIT_JSON: Final = "to send each line as a record's value, omit --json"
 
 
@@ -59,16 +74,55 @@ def parse_line(line: str) -> Any:
 def parse_record(text: bytes) -> Line:
     """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
     line = text.decode("utf-8", "surrogateescape").removeprefix("\ufeff")
-    found = parse_line(line)
-    if not isinstance(found, dict):
+    # `_with_documents` parses the line too, so a likely document skips the first parse.
+    if _OBJECT_VALUE.search(line):
+        found = _with_documents(line)
+    else:
+        found = _parse_object(line)
+        for name in _DATA_FIELDS:
+            if type(value := found.get(name)) in (dict, list) and _is_document(value):
+                found = _with_documents(line)
+                break
+    return _kcat_record(found) if "payload" in found else _record(found)
+
+
+def _parse_object(line: str) -> Json:
+    if type(found := parse_line(line)) is not dict:
         raise ValueError(f"the line is not a JSON object; {_OMIT_JSON}")
-    if documents := [name for name in ("key", "value", "payload") if _is_document(found.get(name))]:
-        # Use the text of the line, because parsing has rounded the numbers.
-        members = object_members(line)
-        found |= {name: members[name] for name in documents}
-    if "payload" in found:
-        return _kcat_record(found)
-    return _record(found)
+    return found
+
+
+def _with_documents(line: str) -> Json:
+    """Parse a line, but keep a key or value that is a document as text, with unrounded numbers."""
+    found = {}
+    try:
+        for name, value, start, end in _members(line, _scan):
+            found[name] = line[start:end] if name in _DATA_FIELDS and _is_document(value) else value
+    except ValueError:
+        _parse_object(line)  # Its error says more.
+        raise
+    return found
+
+
+def _members(text: str, scan: Scanner) -> list[tuple[str, Any, int, int]]:
+    """Return the name, the value, and the value's start and end for each member of a JSON object.
+
+    Raises `ValueError` for any other text.
+    """
+    if (member := _FIRST_MEMBER.match(text)) is None and _EMPTY_OBJECT.fullmatch(text):
+        return []
+    members, end = [], 0
+    try:
+        while member:
+            name, start = member[1], member.end()
+            value, end = scan(text, start)
+            members.append((json.loads(f'"{name}"') if "\\" in name else name, value, start, end))
+            member = _NEXT_MEMBER.match(text, end)
+    except StopIteration, RecursionError:
+        end = 0
+    if not end or not _OBJECT_END.fullmatch(text, end):
+        raise ValueError("the line is not a JSON object")
+    return members
 
 
 def object_members(text: str) -> dict[str, str]:
@@ -77,17 +131,7 @@ def object_members(text: str) -> dict[str, str]:
     Raises `ValueError` if `text` is not a JSON object.
     """
     check_json(text)
-    if not text.lstrip().startswith("{"):
-        raise ValueError("the line is not a JSON object")
-    decoder, end = json.JSONDecoder(parse_int=len), 0
-    pieces: list[str] = []
-    while (separator := _SEPARATOR.match(text, end)) and "}" not in separator[0]:
-        start = separator.end()
-        if text[start] == "}":
-            break
-        end = decoder.raw_decode(text, start)[1]
-        pieces.append(text[start:end])
-    return dict(zip(map(json.loads, pieces[::2]), pieces[1::2], strict=True))
+    return {name: text[start:end] for name, _, start, end in _members(text, _skim)}
 
 
 def require_milliseconds(timestamp: int | None) -> None:
@@ -95,7 +139,7 @@ def require_milliseconds(timestamp: int | None) -> None:
 
     The record would be dated 1970, and retention could delete it within minutes.
     """
-    if timestamp is not None and timestamp in _SECONDS:
+    if timestamp is not None and _SECONDS_MIN <= timestamp < _SECONDS_MAX:
         raise ValueError(
             f"the timestamp {timestamp} appears to be in seconds; write it in milliseconds, as "
             f"{timestamp}000"
@@ -103,7 +147,7 @@ def require_milliseconds(timestamp: int | None) -> None:
 
 
 def _is_document(value: Any) -> bool:
-    return isinstance(value, list) or (isinstance(value, dict) and "base64" not in value)
+    return type(value) is list or (type(value) is dict and "base64" not in value)
 
 
 def _kcat_record(found: Json) -> Line:
@@ -135,35 +179,40 @@ def _listed(values: Any) -> list[Any]:
 
 
 def _record(found: Json) -> Line:
-    unknown = found.keys() - _FIELDS
-    if unknown & {"keySchema", "valueSchema"}:
-        raise ValueError(
+    if not _KNOWN_FIELDS.issuperset(found):
+        raise _unknown_fields(found.keys() - _FIELDS)
+    timestamp, partition, topic = found.get("timestamp"), found.get("partition"), found.get("topic")
+    if timestamp is not None:
+        if type(timestamp) is not int:
+            raise ValueError("timestamp must be an integer")
+        if timestamp == -1:  # A record without a timestamp is exported with -1.
+            timestamp = None
+        elif "offset" not in found:  # An exported record keeps its timestamp, whatever it is.
+            require_milliseconds(timestamp)
+    if partition is not None and type(partition) is not int:
+        raise ValueError("partition must be an integer")
+    if topic is not None and type(topic) is not str:
+        raise ValueError("topic must be a string")
+    value, key = _bytes_of("value", found.get("value")), _bytes_of("key", found.get("key"))
+    headers = _headers(given) if (given := found.get("headers")) else ()
+    return Line(value, key, headers, partition, timestamp, topic)
+
+
+def _unknown_fields(names: set[str]) -> ValueError:
+    if names & {"keySchema", "valueSchema"}:
+        return ValueError(
             "the line was decoded with a schema registry; to encode it again, add `--encode both`"
         )
-    if unknown:
-        raise ValueError(
-            f"unknown field {min(unknown)!r}; a line may have the fields {', '.join(_FIELDS)}; "
-            f"{_OMIT_JSON}"
-        )
-    timestamp = _number("timestamp", found.get("timestamp"))
-    if "offset" not in found:  # An exported record keeps its timestamp, whatever it is.
-        require_milliseconds(timestamp)
-    headers = found.get("headers") or []
-    if isinstance(headers, dict):
-        headers = list(headers.items())
-    elif not isinstance(headers, list):
-        raise ValueError("headers must be a list of [name, value] pairs, or an object")
-    return Line(
-        _bytes_of("value", found.get("value")),
-        _bytes_of("key", found.get("key")),
-        tuple(_header(each) for each in headers),
-        _number("partition", found.get("partition")),
-        None if timestamp == -1 else timestamp,  # A record without a timestamp is exported with -1.
-        _text("topic", found.get("topic")),
+    return ValueError(
+        f"unknown field {min(names)!r}; a line may have the fields {', '.join(_FIELDS)}; "
+        f"{_OMIT_JSON}"
     )
 
 
-_FIELDS = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
+def _headers(given: Any) -> tuple[tuple[str, bytes | None], ...]:
+    if not isinstance(given, dict | list):
+        raise ValueError("headers must be a list of [name, value] pairs, or an object")
+    return tuple(map(_header, given.items() if isinstance(given, dict) else given))
 
 
 def _bytes_of(name: str, value: Any) -> bytes | None:
@@ -191,15 +240,3 @@ def _header(pair: Any) -> tuple[str, bytes | None]:
         raise ValueError('each header must be a [name, value] pair or {"key": …, "value": …}')
     _bytes_of("a header's name", pair[0])
     return pair[0], _bytes_of(f"header {pair[0]}", pair[1])
-
-
-def _number(name: str, value: Any) -> int | None:
-    if value is None or (isinstance(value, int) and not isinstance(value, bool)):
-        return value
-    raise ValueError(f"{name} must be an integer")
-
-
-def _text(name: str, value: Any) -> str | None:
-    if value is None or isinstance(value, str):
-        return value
-    raise ValueError(f"{name} must be a string")

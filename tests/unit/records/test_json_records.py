@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minikafka.records.json_input import Line, parse_record
+from minikafka.records.json_input import Line, object_members, parse_record
 from minikafka.records.json_records import record_json
 
 DATA = st.none() | st.binary()
@@ -90,3 +90,40 @@ def test_only_an_exported_record_may_have_a_timestamp_in_seconds() -> None:
 def test_errors_say_what_to_do(text: bytes, advice: str) -> None:
     with pytest.raises(ValueError, match=advice):
         parse_record(text)
+
+
+@given(
+    st.lists(
+        st.sampled_from(
+            [*'{}[],: "\\\r', '"value": {', '"key"', '"v\\u0061lue":', "1", '{"a": 1.0}', "null"]
+        ),
+        max_size=8,
+    ),
+    st.sampled_from(["", '{"value": {}', '{"key": [1], "value": {"value": {}},']),
+    st.sampled_from(["", "}"]),
+)
+def test_documents_agree_with_the_json_module(pieces: list[str], start: str, end: str) -> None:
+    text = start + "".join(pieces) + end
+    try:
+        expected = json.loads(text)
+    except ValueError:
+        with pytest.raises(ValueError, match="not valid JSON"):
+            parse_record(text.encode())
+        return
+    if isinstance(expected, dict):
+        assert {name: json.loads(each) for name, each in object_members(text).items()} == expected
+        if expected.keys() <= {"key", "value"} and all(type(v) is dict for v in expected.values()):
+            line = parse_record(text.encode())
+            assert {name: json.loads(getattr(line, name)) for name in expected} == expected
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"value": {"a": 1.10}}',
+        ' { "v\\u0061lue" :\t{"a": 1.10} } \r',
+        '{"value": {"b": 2}, "key": {"value": {}}, "value": {"a": 1.10}}',
+    ],
+)
+def test_a_document_is_found_however_the_line_is_written(text: str) -> None:
+    assert parse_record(text.encode()).value == b'{"a": 1.10}'
