@@ -79,10 +79,12 @@ def parse_record(text: bytes) -> Line:
         found = _with_documents(line)
     else:
         found = _parse_object(line)
-        for name in _DATA_FIELDS:
-            if type(value := found.get(name)) in (dict, list) and _is_document(value):
-                found = _with_documents(line)
-                break
+        if (
+            _is_document(found.get("value"))
+            or _is_document(found.get("key"))
+            or _is_document(found.get("payload"))
+        ):
+            found = _with_documents(line)
     return _kcat_record(found) if "payload" in found else _record(found)
 
 

@@ -27,14 +27,14 @@ class Rows:
             row = parse_line(data.decode())
         except UnicodeDecodeError:
             raise ValueError("the line is not UTF-8; save the file in that encoding") from None
-        key = self._key and _key(_field(row, self._key), self._key)
-        timestamp_ms = self._time and _time_ms(_field(row, self._time), self._time)
+        key = None if self._key is None else _key(row, self._key)
+        timestamp_ms = None if self._time is None else _time_ms(row, self._time)
         return Line(data, key, (), None, timestamp_ms)
 
     def key_document(self, data: bytes) -> bytes:
         """Return a valid line's key as JSON, which keeps "7" and 7 apart for a schema."""
         assert self._key is not None, "only --key-field takes a key from the line"
-        return json.dumps(_field(parse_line(data.decode()), self._key)).encode()
+        return json.dumps(values_at(parse_line(data.decode()), self._key.steps)[0]).encode()
 
 
 def _path(text: str, option: str) -> Path:
@@ -55,19 +55,19 @@ def _path(text: str, option: str) -> Path:
     return path
 
 
-def _field(row: Any, path: Path) -> Any:
-    values = values_at(row, path.steps)
-    if len(values) == 1:
-        return values[0]
-    if not values:
-        raise ValueError(f"the field {path.text} is missing from {_shown(row)}")
-    raise ValueError(
-        f"the field {path.text} has {len(values)} values; choose an array's item as in [0], or "
-        "put each item on a line of its own, as `jq -c '.[]'` does"
+def _not_one_value(row: Any, path: Path, count: int) -> ValueError:
+    if not count:
+        return ValueError(f"the field {path.text} is missing from {_shown(row)}")
+    return ValueError(
+        f"the field {path.text} has {count} values; choose an array's item as in [0], or put each "
+        "item on a line of its own, as `jq -c '.[]'` does"
     )
 
 
-def _key(value: Any, path: Path) -> bytes:
+def _key(row: Any, path: Path) -> bytes:
+    if len(values := values_at(row, path.steps)) != 1:
+        raise _not_one_value(row, path, len(values))
+    value = values[0]
     if type(value) is int:
         return b"%d" % value
     if type(value) is not str:
@@ -78,11 +78,13 @@ def _key(value: Any, path: Path) -> bytes:
         raise ValueError(f"the key {path.text} contains half of a surrogate pair") from None
 
 
-def _time_ms(value: Any, path: Path) -> int:
+def _time_ms(row: Any, path: Path) -> int:
+    if len(values := values_at(row, path.steps)) != 1:
+        raise _not_one_value(row, path, len(values))
     try:
-        return record_time_ms(value)
+        return record_time_ms(values[0])
     except ValueError as error:
-        raise ValueError(f"the time {path.text} is {_shown(value)}, which {error}") from None
+        raise ValueError(f"the time {path.text} is {_shown(values[0])}, which {error}") from None
 
 
 def _shown(value: Any) -> str:
