@@ -10,27 +10,17 @@ import json
 import re
 from base64 import b64decode
 from binascii import Error as Base64Error
-from collections.abc import Callable
 from json.scanner import make_scanner
 from typing import Any, Final, NamedTuple
 
 from minikafka.records.json_records import Json, bytes_json
 from minikafka.records.json_text import check_json
 
-type Scanner = Callable[[str, int], tuple[Any, int]]
-
-_SPACE: Final = r"[ \t\r\n]*+"
-_NAME: Final = rf'{_SPACE}"([^"\\]*+(?:\\.[^"\\]*+)*+)"{_SPACE}:{_SPACE}'
-_FIRST_MEMBER: Final = re.compile(rf"{_SPACE}\{{{_NAME}")
-_NEXT_MEMBER: Final = re.compile(rf"{_SPACE},{_NAME}")
-_OBJECT_END: Final = re.compile(rf"{_SPACE}\}}{_SPACE}")
-_EMPTY_OBJECT: Final = re.compile(rf"{_SPACE}\{{{_OBJECT_END.pattern}")
-_OBJECT_VALUE: Final = re.compile(r'"value": ?\{(?!"base64")')
-_DATA_FIELDS: Final = frozenset(("key", "value", "payload"))
+_SEPARATOR: Final = re.compile(r"\s*[{:,}]\s*")
+_OBJECT_VALUE: Final = re.compile(r'"value": ?(?=\{)')
+_DATA_FIELDS: Final = ("key", "value", "payload")
 _FIELDS: Final = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
 _KNOWN_FIELDS: Final = frozenset(_FIELDS)
-_skim: Final = make_scanner(json.JSONDecoder(parse_int=len))
-"""It accepts integers of any length, but does not return their values."""
 _scan: Final = make_scanner(json.JSONDecoder())
 _SECONDS_MIN: Final = 10**8
 _SECONDS_MAX: Final = 10**10
@@ -74,57 +64,35 @@ def parse_line(line: str) -> Any:
 def parse_record(text: bytes) -> Line:
     """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
     line = text.decode("utf-8", "surrogateescape").removeprefix("\ufeff")
-    # `_with_documents` parses the line too, so a likely document skips the first parse.
-    if _OBJECT_VALUE.search(line):
-        found = _with_documents(line)
-    else:
-        found = _parse_object(line)
-        if (
-            _is_document(found.get("value"))
-            or _is_document(found.get("key"))
-            or _is_document(found.get("payload"))
-        ):
-            found = _with_documents(line)
+    found = _around_object_value(line) or parse_line(line)
+    if type(found) is not dict:
+        raise ValueError(f"the line is not a JSON object; {_OMIT_JSON}")
+    for name in _DATA_FIELDS:
+        if name in found and type(found[name]) is not str and _is_document(found[name]):
+            found[name] = object_members(line)[name]  # Parsing has rounded the numbers.
     return _kcat_record(found) if "payload" in found else _record(found)
 
 
-def _parse_object(line: str) -> Json:
-    if type(found := parse_line(line)) is not dict:
-        raise ValueError(f"the line is not a JSON object; {_OMIT_JSON}")
-    return found
+def _around_object_value(line: str) -> Json | None:
+    """Parse a line whose value is an object, and keep that as text. Return None if in doubt.
 
-
-def _with_documents(line: str) -> Json:
-    """Parse a line, but keep a key or value that is a document as text, with unrounded numbers."""
-    found = {}
-    try:
-        for name, value, start, end in _members(line, _scan):
-            found[name] = line[start:end] if name in _DATA_FIELDS and _is_document(value) else value
-    except ValueError:
-        _parse_object(line)  # Its error says more.
-        raise
-    return found
-
-
-def _members(text: str, scan: Scanner) -> list[tuple[str, Any, int, int]]:
-    """Return the name, the value, and the value's start and end for each member of a JSON object.
-
-    Raises `ValueError` for any other text.
+    This reads the line once, whereas parsing it and calling `object_members` reads it three times.
     """
-    if (member := _FIRST_MEMBER.match(text)) is None and _EMPTY_OBJECT.fullmatch(text):
-        return []
-    members, end = [], 0
+    if (member := _OBJECT_VALUE.search(line)) is None:
+        return None
+    start = member.end()
     try:
-        while member:
-            name, start = member[1], member.end()
-            value, end = scan(text, start)
-            members.append((json.loads(f'"{name}"') if "\\" in name else name, value, start, end))
-            member = _NEXT_MEMBER.match(text, end)
-    except StopIteration, RecursionError:
-        end = 0
-    if not end or not _OBJECT_END.fullmatch(text, end):
-        raise ValueError("the line is not a JSON object")
-    return members
+        # One brace completes the text before the member only if the member is not nested.
+        found: Json = parse_line(f"{line[:start]}null}}")
+        value, end = _scan(line, start)
+        found["value"] = line[start:end] if _is_document(value) else value
+        if line[end:] == "}":
+            return found
+        if line[end : end + 1] == "," and (rest := parse_line(f"{{{line[end + 1 :]}")):
+            return found | rest
+    except StopIteration, ValueError, RecursionError:
+        pass
+    return None
 
 
 def object_members(text: str) -> dict[str, str]:
@@ -133,7 +101,17 @@ def object_members(text: str) -> dict[str, str]:
     Raises `ValueError` if `text` is not a JSON object.
     """
     check_json(text)
-    return {name: text[start:end] for name, _, start, end in _members(text, _skim)}
+    if not text.lstrip().startswith("{"):
+        raise ValueError("the line is not a JSON object")
+    decoder, end = json.JSONDecoder(parse_int=len), 0
+    pieces: list[str] = []
+    while (separator := _SEPARATOR.match(text, end)) and "}" not in separator[0]:
+        start = separator.end()
+        if text[start] == "}":
+            break
+        end = decoder.raw_decode(text, start)[1]
+        pieces.append(text[start:end])
+    return dict(zip(map(json.loads, pieces[::2]), pieces[1::2], strict=True))
 
 
 def require_milliseconds(timestamp: int | None) -> None:

@@ -82,10 +82,11 @@ def test_only_an_exported_record_may_have_a_timestamp_in_seconds() -> None:
     [
         (b'{"id": 5}', "omit --json"),
         (b"{", "one line"),
+        (b'{"value": {},}', "one line"),
         (b"[" * 100_000, "one line"),
         (b'{"value": {}, "valueSchema": {"id": 1}}', "--encode"),
     ],
-    ids=["plain object", "indented", "deep", "decoded"],
+    ids=["plain object", "indented", "comma", "deep", "decoded"],
 )
 def test_errors_say_what_to_do(text: bytes, advice: str) -> None:
     with pytest.raises(ValueError, match=advice):
@@ -122,6 +123,9 @@ def test_documents_agree_with_the_json_module(pieces: list[str], start: str, end
     [
         '{"value": {"a": 1.10}}',
         ' { "v\\u0061lue" :\t{"a": 1.10} } \r',
+        '{"key": {"value": {"b": 2}}, "value": {"a": 1.10}}',
+        '{"headers": [{"key": "a", "value": {"base64": ""}}], "value": {"a": 1.10}}',
+        '{"value": {"a": 1.10}, "headers": []}',
         '{"value": {"b": 2}, "key": {"value": {}}, "value": {"a": 1.10}}',
     ],
 )
