@@ -55,10 +55,13 @@ def parse_line(line: str) -> Any:
         raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
     try:
         return json.loads(line)
-    except (json.JSONDecodeError, RecursionError) as error:
-        raise ValueError(
-            f"the line is not valid JSON ({error}); put each record on one line, as `jq -c .` does"
-        ) from None
+    except json.JSONDecodeError as error:
+        reason = f"{error.msg}: column {error.colno}"
+    except RecursionError:
+        reason = "it is nested too deeply"
+    raise ValueError(
+        f"the line is not valid JSON ({reason}); put each record on one line, as `jq -c .` does"
+    )
 
 
 def parse_record(text: bytes) -> Line:
