@@ -21,7 +21,7 @@ _OBJECT_VALUE: Final = re.compile(r'"value": ?(?=\{)')
 _DATA_FIELDS: Final = ("key", "value", "payload")
 _FIELDS: Final = ("topic", "partition", "offset", "timestamp", "key", "value", "headers")
 _KNOWN_FIELDS: Final = frozenset(_FIELDS)
-_scan: Final = make_scanner(json.JSONDecoder())
+_scan: Final = make_scanner(json.JSONDecoder())  # type: ignore[arg-type]  # The stub is wrong.
 _SECONDS_MIN: Final = 10**8
 _SECONDS_MAX: Final = 10**10
 """Timestamps within these limits are from 1973 to 2286 in seconds, and in 1970 in milliseconds."""
@@ -92,7 +92,7 @@ def _around_object_value(line: str) -> Json | None:
         if line[end:] == "}":
             return found
         if line[end : end + 1] == "," and (rest := parse_line(f"{{{line[end + 1 :]}")):
-            return found | rest
+            return {**found, **rest}
     except StopIteration, ValueError, RecursionError:
         pass
     return None
