@@ -49,7 +49,7 @@ def _path(text: str, option: str) -> Path:
         )
     if path.root != "value" or not path.steps:
         raise UsageError(
-            f"{option}: {text} stands for a part of the record, as in --filter; for the line's "
+            f"{option}: {text} stands for a part of the record, as in a filter; for the line's "
             f"field of that name, write value.{text}"
         )
     return path
