@@ -334,3 +334,12 @@ def test_produce_refuses_a_subject_whose_rules_it_may_not_read(cli, topic):
         cli.plain.run(*map(str, produce), stdin=b'{"note": "text"}')
         server.latest_status = 403
         assert cli.plain.run("consume", topic, "-e", *registry).out == '{"note":"text"}\n'
+
+
+def test_an_import_encodes_its_keys_and_lines(cli, topic):
+    cli.register(f"{topic}-value", order(ID, NOTE))
+    cli.register(f"{topic}-key", '"string"')
+    cli.run("produce", topic, "--key-field", "note", stdin=b'{"id": 1, "note": "7"}\n')
+    record = json.loads(cli.run("consume", topic, "-eJ").out)
+    assert (record["key"], record["value"]) == ("7", {"id": 1, "note": "7"})
+    assert record["keySchema"] is not None
