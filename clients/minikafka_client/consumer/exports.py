@@ -40,13 +40,13 @@ def has_joined(consumer: ShareConsumer[bytes, bytes]) -> bool:
     return consumer._open.worker.membership.has_joined
 
 
-async def reads_uncommitted(consumer: ShareConsumer[bytes, bytes]) -> bool:
-    """Return whether a share group is known to receive the records of open transactions."""
+async def reads_uncommitted(consumer: ShareConsumer[bytes, bytes]) -> bool | None:
+    """Return whether a share group receives open transactions, or None if the broker refuses."""
     runtime = consumer._open
     try:
         configs = await runtime.worker.configs.read([ISOLATION], runtime.cluster.deadline(None))
     except AuthorizationError:
-        return False
+        return None
     return configs.get(ISOLATION) == "read_uncommitted"
 
 

@@ -2,10 +2,13 @@
 
 import pytest
 from simulation.sdk.share_workers.test_group_defaults import stored
-from simulation.tools.exports import consume, fill, on_one_broker
+from simulation.tools.exports import consume, fill, on_one_broker, stop_after
 from simulation.tools.test_export_transactions import abandon_transaction
 
 from minikafka.cli.exits import ToolError
+from minikafka.protocol.apis import ApiKey
+from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka_client import Admin, ResourceType
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -24,3 +27,45 @@ async def test_a_stored_start_leaves_a_share_groups_configs_alone(world, reader)
     await fill(world, numbers=[0])
     assert await consume(world, "-e --share g -o stored") == 0
     assert (reader.numbers, await stored(world)) == ([], {})
+
+
+async def config_requests(world, monkeypatch):
+    """Let the group start at the beginning, and return a list of the later requests for configs."""
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_configs(ResourceType.GROUP, "g", {"share.auto.offset.reset": "earliest"})
+    serve, seen = Dispatcher.serve, []
+
+    def note(dispatcher, exchange, frame):
+        if "CONFIGS" in (key := ApiKey(int.from_bytes(frame[:2]))).name:
+            seen.append(key)
+        serve(dispatcher, exchange, frame)
+
+    monkeypatch.setattr(Dispatcher, "serve", note)
+    return seen
+
+
+@pytest.mark.parametrize("start", ["stored", "beginning"])
+@on_one_broker
+async def test_a_stored_start_reads_no_config_to_explain_a_blocked_read(
+    world, reader, monkeypatch, start
+):
+    await abandon_transaction(world, 900_000)
+    seen = await config_requests(world, monkeypatch)
+    with pytest.raises(ToolError, match="t-0 at offset 1 for 75 s") as raised:
+        await consume(world, f"-e --share g -o {start}")
+    assert reader.numbers == [0]
+    assert ("read_uncommitted" in str(raised.value)) == (not seen) == (start == "stored")
+
+
+@pytest.mark.parametrize("start", ["stored", "beginning"])
+@on_one_broker
+async def test_a_stored_start_reads_no_config_to_warn_of_a_last_delivery(
+    world, reader, monkeypatch, capfd, start
+):
+    await fill(world, numbers=[0])
+    seen = await config_requests(world, monkeypatch)
+    reader.is_paused = True
+    for _ in range(2):
+        await stop_after(world, f"-e --share g -o {start}", 10)
+    has_warned = "this may have been the last delivery" in capfd.readouterr().err
+    assert has_warned == (not seen) == (start == "stored")
