@@ -1,4 +1,4 @@
-"""Decodes only the values of a batch, which is faster than decoding whole records.
+"""Decodes only the values or the keys of a batch, which is faster than decoding whole records.
 
 A record consists of its length, attributes, timestamp delta, offset delta, key length, key, value
 length, value and headers. Lengths and deltas are zigzag varints. This module reports no errors. An
@@ -48,3 +48,35 @@ def decode_values(body: bytes, count: int) -> list[bytes | None] | None:
     except MalformedRecordError, IndexError:
         return None
     return values if at == len(body) and count >= 0 else None
+
+
+def decode_keys(body: bytes, count: int) -> list[bytes | None] | None:
+    """Like `decode_values`, but return the keys."""
+    keys: list[bytes | None] = []
+    short, low, high = ONE_BYTE, FIRST_BYTE, SECOND_BYTE
+    at = 0
+    try:
+        for _ in range(count):
+            if (length := low[body[at]] + high[body[at + 1]]) >= 0:
+                at += 2
+            else:
+                length, at = read_varint(body, at)
+            stop = at + length
+            at += 1
+            while body[at] >= 0x80:  # timestamp delta
+                at += 1
+            at += 1
+            while body[at] >= 0x80:  # offset delta
+                at += 1
+            key: bytes | None
+            if (length := short[body[at + 1]]) >= 0:
+                key = body[at + 2 : (at := at + (length + 2))]
+            else:
+                key, at = read_bytes(body, at + 1)
+            if at >= stop:
+                return None
+            keys.append(key)
+            at = stop
+    except MalformedRecordError, IndexError:
+        return None
+    return keys if at == len(body) and count >= 0 else None

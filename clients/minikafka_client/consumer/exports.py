@@ -14,11 +14,12 @@ from minikafka_client.consumer.open_transactions import (
 from minikafka_client.consumer.settings import Until as Until
 from minikafka_client.consumer.stalls import OPEN_TRANSACTION as OPEN_TRANSACTION
 from minikafka_client.errors import AuthorizationError
-from minikafka_client.fetched import TopicPartition
+from minikafka_client.fetched import FetchedBatch, TopicPartition
 from minikafka_client.share.consumer import ShareConsumer
 from minikafka_client.share.group_configs import ISOLATION
 from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT as LOWEST_DELIVERY_LIMIT
 from minikafka_client.share.unread import describe_last_deliveries as describe_last_deliveries
+from minikafka_client.value_decoder import decode_keys
 
 _RENEWAL_TIMEOUT_MS: Final = 5_000
 
@@ -26,6 +27,12 @@ _RENEWAL_TIMEOUT_MS: Final = 5_000
 def has_reached_end(consumer: Consumer, topic_partition: TopicPartition) -> bool:
     """Return whether a bounded read has returned everything from an assigned partition."""
     return consumer._open.subscriptions.get(topic_partition).is_exhausted
+
+
+def keys_of(batch: FetchedBatch) -> list[bytes | None]:
+    """Return the keys of a batch's records, which is faster than decoding whole records."""
+    keys = batch._decode_field(decode_keys)
+    return [each.key for each in batch] if keys is None else keys
 
 
 async def renew_offsets(consumer: Consumer, *, at_once: bool) -> None:

@@ -82,6 +82,7 @@ def test_filter_needs_no_extra():
         ("consume t --search a --share g", "cannot be combined"),
         ("consume t --search a -o stored -X group.id=g", "cannot be combined"),
         *((f"consume t --timeout={each}", "duration") for each in ("", "0", "0s", "-1s", "nans")),
+        ("consume t --key 7 --proto shop.desc --key-message shop.Id", "--filter 'key.id = 7'"),
         ("consume t --value-message shop.Order", "need --proto"),
         ("produce t --proto shop.desc", "needs --value-message"),
         ("produce t --proto shop.desc --value-message Order", "shop.Order"),

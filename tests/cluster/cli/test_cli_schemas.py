@@ -253,6 +253,17 @@ def test_confluents_serializers_agree(cli, topic):
         assert AvroDeserializer(client)(copy, context) == {"id": 1000, "note": "é"}
 
 
+def test_key_decodes_only_its_matches_and_does_not_miss_encoded_keys_silently(cli, topic):
+    cli.register(f"{topic}-value", order(ID))
+    cli.run("produce", topic, "-k", "a", stdin=b'{"id": 1}')
+    cli.write_raw(topic, {"key": "b", "value": framed(b"\0\x7f\0\0\0unknown schema")})
+    assert cli.run("consume", topic, "-e", "--key", "a")[1:] == ('{"id":1}\n', "")
+    cli.register(f"{topic}-key", '"string"')
+    cli.run("produce", topic, "-K|", stdin=b'"c"|{"id": 2}')
+    assert "--filter 'key = 7'" in cli.run("consume", topic, "-e", "--key", "c", code=1).err
+    assert cli.run("consume", topic, "-e", "-o", 2, "--filter", "key = c").out == '{"id":2}\n'
+
+
 def test_share_group_member_decodes(cli, topic):
     cli.register(f"{topic}-value", order(ID))
     cli.plain.run("produce", topic, "-X", f"schema.registry.url={cli.url}", stdin=b'{"id": 1}')

@@ -7,7 +7,7 @@ from minikafka.records.batch import HEADER_BYTES
 from minikafka.records.builder import build_batch
 from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import Headers, decode_records
-from minikafka_client.value_decoder import decode_values
+from minikafka_client.value_decoder import decode_keys, decode_values
 
 Fields = tuple[int, bytes | None, bytes | None, Headers]
 
@@ -26,11 +26,12 @@ def runs(random: Random) -> list[Fields]:
     return records
 
 
-def test_values_are_decoded_for_any_mix_of_record_layouts() -> None:
+def test_values_and_keys_are_decoded_for_any_mix_of_record_layouts() -> None:
     for seed in range(200):
         records = runs(Random(seed))
         body = build_batch(records)[HEADER_BYTES:]
         assert decode_values(body, len(records)) == [each[2] for each in records], seed
+        assert decode_keys(body, len(records)) == [each[1] for each in records], seed
 
 
 def test_damaged_batch_gives_none_or_the_full_decoders_values() -> None:
@@ -39,6 +40,9 @@ def test_damaged_batch_gives_none_or_the_full_decoders_values() -> None:
         for bit in (1, 2, 0x80):
             batch = sound[:at] + bytes([sound[at] ^ bit]) + sound[at + 1 :]
             values = decode_values(batch[HEADER_BYTES:], 20)
+            keys = decode_keys(batch[HEADER_BYTES:], 20)
             with suppress(CorruptRecordError):
                 assert values == [each.value for each in decode_records(batch)]
+                assert keys == [each.key for each in decode_records(batch)]
     assert decode_values(sound[HEADER_BYTES:], 19) is None
+    assert decode_keys(sound[HEADER_BYTES:], 19) is None

@@ -30,11 +30,6 @@ class _Documents(Decoder):
 
 class Matcher:
     def __init__(self, options: Namespace) -> None:
-        if options.group is not None or options.share is not None or "stored" in options.offsets:
-            raise UsageError(
-                "--filter and --search cannot be combined with --group, --share or -o stored, "
-                "because the group would skip the records that are not printed"
-            )
         texts = options.search, options.filter
         if any(text is not None and not text.strip() for text in texts):
             raise UsageError("--filter and --search must not be empty")
