@@ -95,6 +95,13 @@ SUITES = (
         ("directory",),
     ),
     Suite("sdk", "bench.sdk", "the SDK, confluent-kafka and aiokafka", "6 min"),
+    Suite(
+        "commands",
+        "bench.commands",
+        "produce and consume beside kcat",
+        "6 min",
+        ("only", "rounds", "directory"),
+    ),
     Suite("testing", "bench.testing", "the test kit's fixtures", "1 min", ("rounds", "reference")),
 )
 

@@ -1,0 +1,1 @@
+"""`python -m bench.commands` compares the CPU time of `produce` and `consume` with kcat's."""
