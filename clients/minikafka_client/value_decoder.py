@@ -80,3 +80,21 @@ def decode_keys(body: bytes, count: int) -> list[bytes | None] | None:
     except MalformedRecordError, IndexError:
         return None
     return keys if at == len(body) and count >= 0 else None
+
+
+def has_no_negative_delta(body: bytes, count: int) -> bool:
+    """Return True if the body is known to have no timestamp before its batch's base timestamp."""
+    low, high = FIRST_BYTE, SECOND_BYTE
+    at = 0
+    try:
+        for _ in range(count):
+            if (length := low[body[at]] + high[body[at + 1]]) >= 0:
+                at += 2
+            else:
+                length, at = read_varint(body, at)
+            if body[at + 1] & 1 or length < 0:  # A zigzag varint's lowest bit is its sign.
+                return False
+            at += length
+    except MalformedRecordError, IndexError:
+        return False
+    return at == len(body)

@@ -19,7 +19,7 @@ from minikafka_client.share.consumer import ShareConsumer
 from minikafka_client.share.group_configs import ISOLATION
 from minikafka_client.share.unread import LOWEST_DELIVERY_LIMIT as LOWEST_DELIVERY_LIMIT
 from minikafka_client.share.unread import describe_last_deliveries as describe_last_deliveries
-from minikafka_client.value_decoder import decode_keys
+from minikafka_client.value_decoder import decode_keys, has_no_negative_delta
 
 _RENEWAL_TIMEOUT_MS: Final = 5_000
 
@@ -33,6 +33,13 @@ def keys_of(batch: FetchedBatch) -> list[bytes | None]:
     """Return the keys of a batch's records, which is faster than decoding whole records."""
     keys = batch._decode_field(decode_keys)
     return [each.key for each in batch] if keys is None else keys
+
+
+def earliest_time_ms(batch: FetchedBatch) -> int:
+    """Return a time that no record of a batch precedes, or -1 if only decoding them can tell."""
+    if batch.has_log_append_time:
+        return batch.max_timestamp_ms
+    return batch._header.base_timestamp if batch._decode_field(has_no_negative_delta) else -1
 
 
 async def renew_offsets(consumer: Consumer, *, at_once: bool) -> None:

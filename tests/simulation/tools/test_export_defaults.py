@@ -33,14 +33,14 @@ async def config_requests(world, monkeypatch):
     """Let the group start at the beginning, and return a list of the later requests for configs."""
     async with Admin(world.bootstrap) as admin:
         await admin.alter_configs(ResourceType.GROUP, "g", {"share.auto.offset.reset": "earliest"})
-    serve, seen = Dispatcher.serve, []
+    handle, seen = Dispatcher.handle, []
 
-    def note(dispatcher, exchange, frame):
-        if "CONFIGS" in (key := ApiKey(int.from_bytes(frame[:2]))).name:
-            seen.append(key)
-        serve(dispatcher, exchange, frame)
+    def note(dispatcher, api, context, request):
+        if "CONFIGS" in ApiKey(api.key).name:
+            seen.append(request)
+        handle(dispatcher, api, context, request)
 
-    monkeypatch.setattr(Dispatcher, "serve", note)
+    monkeypatch.setattr(Dispatcher, "handle", note)
     return seen
 
 

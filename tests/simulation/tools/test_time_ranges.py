@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 from simulation.tools.exports import consume, on_one_broker
+from simulation.tools.test_moving_replicas import run
 
 from minikafka.cli.commands.consume import time_range
 from minikafka.console.arguments import Arguments
@@ -45,6 +46,25 @@ async def test_only_the_range_is_printed(world, reader, capfd, line, numbers):
     await write(world, [1], [25], [10, 20, 9, 19], [30], [11, 2], [12])
     assert (await consume(world, line), reader.numbers) == (0, numbers)
     assert capfd.readouterr().err == ""
+
+
+@pytest.mark.parametrize("size_bytes", [0, 100, 10_000])
+@on_one_broker
+async def test_a_batchs_first_time_does_not_stand_for_the_others(world, reader, size_bytes):
+    await write(world, [10, 11], [12, 13, 9], [20, 21], [25, 26, 14], size_bytes=size_bytes)
+    assert (await consume(world, RANGE), reader.numbers) == (0, [10, 11, 12, 13, 14])
+
+
+@on_one_broker
+async def test_the_brokers_times_replace_those_of_the_producer(world, reader):
+    await write(world, [10])
+    await run(world, "configs alter topic t --set message.timestamp.type=LogAppendTime")
+    async with Producer(world.bootstrap) as producer:
+        await producer.send("t", b"11", timestamp_ms=4_000_000_000_000)
+    assert (await consume(world, "-o s@2020-01-01 -o e@2090-01-01"), reader.numbers) == (
+        0,
+        [10, 11],
+    )
 
 
 @pytest.mark.parametrize(("partitions", "left"), [(1, None), (2, 7), (50, 4)])

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, cast
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.output import print_message
@@ -42,6 +42,12 @@ class Matcher:
         """Return whether a record matches. `documents` has the parts that a schema has decoded."""
         self._selection.decoder = _Documents(record.topic, documents)
         return self._selection.includes(Record(*record[2:]))
+
+    def select(self, records: Sequence[ConsumerRecord]) -> Iterator[ConsumerRecord]:
+        """Like `includes`, for the records of one topic if no schema is used. This is lazy."""
+        self._selection.decoder = Decoder(records[0].topic if records else "")
+        # The selection reads only the fields that both kinds of record have.
+        return filter(cast("Callable[[ConsumerRecord], bool]", self._selection.includes), records)
 
     @property
     def has_failed(self) -> bool:

@@ -12,6 +12,7 @@ from minikafka.cli.terminal.output import print_message
 from minikafka.operations.topics import partition_name
 from minikafka.text.wording import some_of
 from minikafka_client import ConsumerRecord, FetchedBatch, TopicPartition
+from minikafka_client.consumer.exports import earliest_time_ms
 
 _STRETCH_BYTES: Final = 64 << 20
 """The partitions share this much look-ahead."""
@@ -30,13 +31,18 @@ class TimeRange:
         """The size of the later batches since the last match, in each partition that had one."""
 
     def select(self, batch: FetchedBatch) -> list[ConsumerRecord] | None:
-        """Return the batch's records in the range, or None if its header shows that all are.
+        """Return the batch's records in the range, or None if all are known to be in it.
 
         A record without a timestamp may belong to any range, so it is included.
         """
         first, end, where = self._from_ms, self._until_ms, (batch.topic, batch.partition)
-        found, is_later = None, False
-        if first or not 0 < batch.max_timestamp_ms < end:  # Some producers omit the maximum.
+        found: list[ConsumerRecord] | None = None
+        is_later = False
+        ends_in_time = 0 < batch.max_timestamp_ms < end  # Some producers omit the maximum.
+        earliest_ms = earliest_time_ms(batch) if first or not ends_in_time else 0
+        if earliest_ms >= end:
+            found, is_later = [], True
+        elif earliest_ms < first or not ends_in_time:
             records = list(batch)
             found = [r for r in records if first <= r.timestamp_ms < end or r.timestamp_ms < 0]
             is_later = len(found) < len(records) and any(r.timestamp_ms >= end for r in records)
