@@ -23,6 +23,7 @@ OPTIONS = {
     "queues": {"background": ("python renderer.py",), "any_order": ("python renderer.py",)},
     "admin": {},
     "recipes": {},
+    "data": {"skip": ("pip",), "background": ("python minutes.py", "uvicorn")},
     "migrating": {},
 }
 """How to follow each page that needs no test of its own."""

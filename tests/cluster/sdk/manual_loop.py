@@ -17,6 +17,7 @@ import threading
 import time
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 from harness.documents import load_examples, load_program
 from harness.waiting import wait_until
@@ -113,19 +114,22 @@ class Process:
         self._page.mirror(self._bootstrap, TOPIC, on_change)
 
     def audit(self):
-        def new_producer(bootstrap, **options):
-            options["transactional_id"] = self._files.name
-            if self._is_impatient:
-                for name in ("transaction_timeout_ms", "delivery_timeout_ms"):
-                    options[name] = CALL_TIMEOUT_MS
-            return kind(bootstrap, **options)
-
         def handle_and_post(transaction, topic, value, **fields):
             self._handle(value)
             post(transaction, topic, value, **fields)
 
-        kind, self._page.Producer = self._page.Producer, new_producer
+        self._page.Producer = partial(self._new_transactional_producer, self._page.Producer)
         post, TransactionHandle.post = TransactionHandle.post, handle_and_post
+        self._page.start()
+
+    def minutes(self):
+        def list_instead_of_adding(values):
+            self._handle(*values)
+            return [value.decode() for value in values]
+
+        self._page.Producer = partial(self._new_transactional_producer, self._page.Producer)
+        self._page.parse = lambda record: SimpleNamespace(celsius=record.value)
+        self._page.sum = list_instead_of_adding
         self._page.start()
 
     def billing(self):
@@ -146,6 +150,13 @@ class Process:
             options.setdefault("auto_commit_ms", 100)
         self._consumer = kind(bootstrap, TOPIC, **self._adjust(kind, options))
         return self._consumer
+
+    def _new_transactional_producer(self, kind, bootstrap, **options):
+        options["transactional_id"] = f"{self._loop}-{self._files.name}"
+        if self._is_impatient:
+            for name in ("transaction_timeout_ms", "delivery_timeout_ms"):
+                options[name] = CALL_TIMEOUT_MS
+        return kind(bootstrap, **options)
 
     def _new_service(self, kind, handler, bootstrap, *_topics, **options):
         return kind(handler, bootstrap, TOPIC, **self._adjust(kind, options))

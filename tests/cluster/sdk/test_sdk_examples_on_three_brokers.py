@@ -9,7 +9,8 @@ docs/testing/services.md (`simulation/kit/test_fixture.py`). web.py needs FastAP
 `make hosts` runs it. That target also runs these on three brokers, because they need PostgreSQL:
 invoices/management/commands/bill.py, invoices/management/commands/repair.py and join.py.
 migrated.py reads only one list, and customers.py and payments.py read like carts.py.
-`make drills` runs receipts.py, which also needs PostgreSQL.
+`make drills` runs receipts.py, which also needs PostgreSQL. `test_sdk_data_recipes.py` runs
+export.py, minutes.py, averages.py and lookup.py on such a cluster.
 """
 
 import ast
@@ -19,7 +20,6 @@ import signal
 import sqlite3
 import sys
 from contextlib import closing
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -208,30 +208,6 @@ def test_the_sink_resumes_where_its_database_ends(kafka, tmp_path):
             db.execute("UPDATE offsets SET last = 1")
         run_sink()
         assert stored() == NUMBERS
-
-
-def test_a_time_range_becomes_a_table(kafka):
-    page = load_program("client/recipes.md", "last_hour.py", kafka.bootstrap)
-    now_s = int(datetime.now(UTC).timestamp())
-    slow = slow_partition(kafka, kafka.create_topic("readings"))
-    ages_s = {
-        slow: [90, 60, 95, 31, 30, 10, 45],
-        (slow + 1) % 3: [80, 70],
-        (slow + 2) % 3: [50, 40],
-    }
-    with Producer(kafka.bootstrap) as producer:
-        for partition, ages in ages_s.items():
-            for age in ages:
-                value, time_ms = b'{"age": %d}' % age, (now_s - age) * 1000
-                producer.post("readings", value, partition=partition, timestamp_ms=time_ms)
-
-    def ago(age_s):
-        return datetime.fromtimestamp(now_s - age_s, UTC)
-
-    table = page.read_range(kafka.bootstrap, "readings", ago(60), ago(30)).sort_values("timestamp")
-    assert list(table["age"]) == [60, 50, 45, 40, 31]
-    assert list(table["timestamp"]) == [ago(age) for age in table["age"]]
-    assert page.read_range(kafka.bootstrap, "readings", ago(5), ago(1)).empty
 
 
 @posix_only

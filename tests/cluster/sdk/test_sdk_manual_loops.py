@@ -4,6 +4,7 @@ The loops are discovered in the pages. A new one needs a method in `manual_loop.
 """
 
 import ast
+import json
 import os
 import re
 import signal
@@ -17,7 +18,7 @@ import pytest
 from cluster.sdk.manual_loop import SESSION_TIMEOUT_MS, STEP_TIMEOUT_S, TOPIC, Process
 from harness.brokers.broker import PROJECT, RunningBroker
 from harness.documents import examples
-from harness.guides import blocks
+from harness.guides import blocks, files
 from harness.waiting import wait_until
 
 from minikafka_client import ClientError, NewTopic
@@ -91,6 +92,8 @@ class Loop:
         self.running = {}
         self._bootstrap, self._directory, self._stack = bootstrap, directory / name, stack
         self._directory.mkdir()
+        if name == "minutes":
+            (self._directory / "readings.py").write_text(files(page)["readings.py"])
 
     def start(self, process, timeouts):
         arguments = [self.page, self.name, self._bootstrap, self._directory / process, timeouts]
@@ -124,10 +127,16 @@ class Loop:
             with closing(sqlite3.connect(self._directory / "db", timeout=60)) as db:
                 return Counter(value for (value,) in db.execute("SELECT value FROM events")), True
         if self.name == "audit":
-            options = {"start": "earliest", "until": "end", "isolation_level": "read_committed"}
-            with Consumer(self._bootstrap, "audited", **options) as consumer:
-                return Counter(record.value for record in consumer), True
+            return Counter(self._committed("audited")), True
+        if self.name == "minutes":
+            parts = map(json.loads, self._committed("minutes"))
+            return Counter(value.encode() for part in parts for value in part["sum"]), True
         return self.handled(), False
+
+    def _committed(self, topic):
+        options = {"start": "earliest", "until": "end", "isolation_level": "read_committed"}
+        with Consumer(self._bootstrap, topic, **options) as consumer:
+            return [record.value for record in consumer]
 
     def assert_alive(self):
         assert all(child.poll() is None for child in self.running.values()), self.logs()
@@ -194,7 +203,7 @@ def test_each_loop_of_the_manual_can_be_run():
 def test_loops_lose_nothing_and_repeat_nothing_after_a_graceful_stop(tmp_path):
     with RunningBroker(tmp_path, SETTINGS) as broker, ExitStack() as stack:
         with Admin(broker.bootstrap) as admin:
-            for topic in (TOPIC, "audited", "invoices"):
+            for topic in (TOPIC, "audited", "minutes", "invoices"):
                 admin.create_topic(NewTopic(topic, PARTITIONS))
         loops = [Loop(*each, broker.bootstrap, tmp_path, stack) for each in discover()]
         producer = stack.enter_context(Producer(broker.bootstrap))

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-import pandas as pd
 import pytest
 from fastavro.write import LOGICAL_WRITERS
 from harness.schemas.registry_stand_in import read, write
@@ -19,6 +18,15 @@ pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="Windows lacks t
 INSTANTS = ["timestamp-millis", "timestamp-micros"]
 NOON = datetime.fromisoformat("2026-07-01 12:00:00.123")
 SKIPPED = datetime.fromisoformat("2026-03-29 02:30")
+
+
+class Timestamp(datetime):
+    """A subclass that, like pandas' `Timestamp`, refuses to convert a naive value."""
+
+    def astimezone(self, tz: Any = None) -> Any:
+        if self.tzinfo is None:
+            raise TypeError("a naive timestamp cannot be converted")
+        return super().astimezone(tz)
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +43,7 @@ async def round_trip(registry: SchemaRegistry, name: str, value: Any, **options:
     return await read(AvroDeserializer(registry), await write(serializer, value))
 
 
-@pytest.mark.parametrize("kind", [datetime, pd.Timestamp])
+@pytest.mark.parametrize("kind", [datetime, Timestamp])
 @pytest.mark.parametrize("name", INSTANTS)
 async def test_each_instant_around_the_end_of_summer_time_is_kept(
     registry: SchemaRegistry, name: str, kind: Any
