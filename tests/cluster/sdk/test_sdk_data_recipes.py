@@ -25,6 +25,7 @@ pytestmark = [
 ]
 
 PAGE = "client/data.md"
+TOPICS = {"sensors": {"partitions": 3, "config": {"retention.ms": -1}}}
 NINE_MS = 1_772_442_000_000
 """2026-03-02T09:00Z."""
 EXPORT = "python export.py 2026-03-02T09:00Z 2026-03-02T10:00Z out.parquet"
@@ -34,7 +35,7 @@ MALFORMED = [b"", b"\xff", b"{", b"[]", b"{}", b'{"celsius": "1"}', b'{"celsius"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, topics={"readings": 3}) as running:
+    with Cluster(3, topics=TOPICS) as running:
         yield running
 
 
@@ -71,7 +72,7 @@ def write(kafka, *records):
         for partition, key, seconds, given in records:
             value = b'{"celsius": %r}' % given if isinstance(given, int | float) else given
             time_ms = NINE_MS + round(seconds * 1000)
-            producer.post("readings", value, key=key, partition=partition, timestamp_ms=time_ms)
+            producer.post("sensors", value, key=key, partition=partition, timestamp_ms=time_ms)
 
 
 def skipped(lines):
@@ -108,7 +109,7 @@ def test_a_csv_file_keeps_its_keys_times_and_numbers(offline_reader, text, optio
 @pytest.mark.parametrize(
     ("row", "options", "named"),
     [
-        ("007;2026-03-02 10:00;19,5", "", "sensor"),
+        ("007;2026-03-02 10:00;19,5", "", "Delimiter"),
         ("007;2026-03-02 10:00;19,5", "--delimiter ';'", "19,5"),
         ("007;2026-03-02 10:00;1.234", GERMAN, "1.234"),
         ("007;02/03/2026 10:00;19,5", GERMAN, "02/03/2026"),
@@ -122,11 +123,13 @@ def test_a_doubtful_row_is_refused_before_anything_is_written(offline_reader, ro
     text = f"sensor;time;celsius\n012;2026-03-02 10:00;1\n{row}\n"
     (offline_reader.directory / "in.csv").write_text(text)
     lines = offline_reader.run(f"python convert.py in.csv {options}", status=1)
-    assert named in "\n".join(lines).partition("Exception: ")[2]
+    assert named in "\n".join(line for line in lines if not line.startswith(" "))
     assert not (offline_reader.directory / "rows.jsonl").exists()
 
 
-@pytest.mark.parametrize("time", ["TIMESTAMP '2026-03-02 10:00'", "TIMESTAMPTZ '2026-03-02 09:00:00Z'"])
+@pytest.mark.parametrize(
+    "time", ["TIMESTAMP '2026-03-02 10:00'", "TIMESTAMPTZ '2026-03-02 09:00:00Z'"]
+)
 def test_a_parquet_file_is_converted(offline_reader, time):
     with duckdb.connect() as db:
         rows = db.sql(f"SELECT '007' AS sensor, {time} AS time, 19.5 AS celsius")
@@ -162,7 +165,7 @@ def test_an_export_has_the_late_records_of_its_range_and_reports_the_malformed(k
         (2, b"too late", -60, 0),
     )
     lines = reader.run(EXPORT)
-    assert skipped(lines) == [f"readings-0@{offset}" for offset in range(len(MALFORMED))]
+    assert skipped(lines) == [f"sensors-0@{offset}" for offset in range(len(MALFORMED))]
     table = pl.read_parquet(reader.directory / "out.parquet")
     assert table.rows() == [
         (key, datetime(2026, 3, 2, 9, 0, second, tzinfo=UTC), celsius)
@@ -184,11 +187,11 @@ def test_a_late_reading_corrects_its_minute_and_an_abort_counts_nothing_twice(ka
     with kafka.faults.error("TxnOffsetCommit", "ILLEGAL_GENERATION"):
         minutes = reader.start("python minutes.py")
         minutes.expect("aborted: ...")
-    kafka.wait_until_consumed("minutes", "readings")
+    kafka.wait_until_consumed("minutes", "sensors")
     write(kafka, (2, b"late", 10, 6))
-    kafka.wait_until_consumed("minutes", "readings")
+    kafka.wait_until_consumed("minutes", "sensors")
     assert minutes.stop(signal.SIGTERM) == 0
-    assert set(skipped(minutes.lines)) == {f"readings-0@{n}" for n in range(len(MALFORMED))}
+    assert set(skipped(minutes.lines)) == {f"sensors-0@{n}" for n in range(len(MALFORMED))}
     assert reader.run("python averages.py") == [
         "minute,count,celsius",
         "2026-03-02T09:00Z,3,3.0",
@@ -196,7 +199,9 @@ def test_a_late_reading_corrects_its_minute_and_an_abort_counts_nothing_twice(ka
     ]
 
 
-def test_a_lookup_returns_the_newest_valid_reading_of_a_key_that_is_not_deleted(kafka, reader, port):
+def test_a_lookup_returns_the_newest_valid_reading_of_a_key_that_is_not_deleted(
+    kafka, reader, port
+):
     def look_up(sensor):
         response = httpx2.get(f"http://127.0.0.1:{port}/sensors/{sensor}", trust_env=False)
         return response.json()["reading"] if response.is_success else response.status_code
@@ -204,7 +209,11 @@ def test_a_lookup_returns_the_newest_valid_reading_of_a_key_that_is_not_deleted(
     def history(prefix):
         for partition in range(3):
             kept, gone = (b"%s%s%d" % (prefix, name, partition) for name in (b"kept", b"gone"))
-            yield from [(partition, gone, 1, 1), (partition, gone, 3, None), (partition, gone, 2, 2)]
+            yield from [
+                (partition, gone, 1, 1),
+                (partition, gone, 3, None),
+                (partition, gone, 2, 2),
+            ]
             yield from [(partition, kept, 2, 1), (partition, kept, 2, 0), (partition, kept, 1, 3)]
             yield from [(partition, kept, 1, None), (partition, kept, 9, b"{")]
             yield partition, b"%slast%d" % (prefix, partition), 0, 7

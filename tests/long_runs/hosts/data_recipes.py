@@ -18,6 +18,7 @@ from harness.waiting import wait_until
 from minikafka.testing import Cluster
 from minikafka_client.blocking import Consumer, Producer
 
+TOPICS = {"sensors": {"partitions": 3, "config": {"retention.ms": -1}}}
 SENSOR_COUNT = MINUTE_COUNT = 1000
 START = datetime(2026, 3, 2, tzinfo=UTC)
 MALFORMED_EVERY = 50_000
@@ -70,17 +71,17 @@ def import_rows(kafka, reader, rows):
     finish(reader.start(f"python convert.py history.csv {options}"))
     with Consumer(kafka.bootstrap) as consumer:
         produce = reader.start(
-            "minikafka produce readings --key-field sensor --time-field time < rows.jsonl"
+            "minikafka produce sensors --key-field sensor --time-field time < rows.jsonl"
         )
-        wait_until(lambda: consumer.end_offsets([("readings", 0)])["readings", 0] > 10_000)
-    with killed(kafka, kafka.leader("readings", 0), produce):
+        wait_until(lambda: consumer.end_offsets([("sensors", 0)])["sensors", 0] > 10_000)
+    with killed(kafka, kafka.leader("sensors", 0), produce):
         finish(produce)
 
 
 def export(kafka, reader, valid):
     command = reader.start("python export.py 2026-03-02T00:00Z 2026-03-03T00:00Z day.parquet")
     command.expect("...skipped...")
-    with killed(kafka, kafka.leader("readings", 1), command):
+    with killed(kafka, kafka.leader("sensors", 1), command):
         lines = finish(command)
     assert pl.read_parquet(reader.directory / "day.parquet").equals(valid.sort("time", "sensor"))
     assert sum(":skipped " in line for line in lines) == SENSOR_COUNT * MINUTE_COUNT - len(valid)
@@ -94,7 +95,7 @@ def aggregate(kafka, reader, valid):
     command = reader.start("python minutes.py")
     command.expect("committed ...")
     with killed(kafka, kafka.coordinator(transactional_id="minutes-1"), command):
-        kafka.wait_until_consumed("minutes", "readings", timeout=STEP_TIMEOUT_S)
+        kafka.wait_until_consumed("minutes", "sensors", timeout=STEP_TIMEOUT_S)
     assert command.stop() == 0, command.lines
     minutes = valid.group_by(minute=pl.col("time").dt.to_string("%FT%RZ"))
     expected = minutes.agg(count=pl.len(), celsius=pl.col("celsius").sum() / pl.len())
@@ -112,14 +113,14 @@ def look_up(kafka, reader, valid):
             return [web.get(sensor).json()["reading"]["celsius"] for sensor in newest["sensor"]]
 
         newest = valid.sort("time").unique("sensor", keep="last")
-        with killed(kafka, kafka.leader("readings", 2), server):
+        with killed(kafka, kafka.leader("sensors", 2), server):
             server.expect("...Uvicorn running on...", timeout_s=STEP_TIMEOUT_S)
             assert served() == list(newest["celsius"])
-        with killed(kafka, kafka.leader("readings", 0), server):
+        with killed(kafka, kafka.leader("sensors", 0), server):
             time_ms = round((START + timedelta(days=1)).timestamp() * 1000)
             with Producer(kafka.bootstrap) as producer:
                 for key in newest["sensor"].cast(pl.Binary):
-                    producer.post("readings", b'{"celsius": -1}', key=key, timestamp_ms=time_ms)
+                    producer.post("sensors", b'{"celsius": -1}', key=key, timestamp_ms=time_ms)
                 producer.flush()
             wait_until(lambda: set(served()) == {-1})
     assert server.stop() == 0, server.lines
@@ -130,7 +131,7 @@ def test_a_million_records_pass_through_each_recipe_while_brokers_are_killed(tmp
     rows = all_rows()
     valid = rows.filter(pl.col("celsius") <= 100)
     with (
-        Cluster(3, topics={"readings": 3}) as kafka,
+        Cluster(3, topics=TOPICS) as kafka,
         Reader(tmp_path, kafka.bootstrap, prefix=[sys.executable, "-c", MEASURE]) as reader,
     ):
         reader.write_files("client/data.md")
