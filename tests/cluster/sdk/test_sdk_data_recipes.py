@@ -81,7 +81,7 @@ def skipped(lines):
 
 def converted(reader):
     lines = (reader.directory / "rows.jsonl").read_text(encoding="utf-8").splitlines()
-    return [tuple(json.loads(line).values()) for line in lines]
+    return [(row["sensor"], row["time"], row["celsius"]) for row in map(json.loads, lines)]
 
 
 def test_each_recipe_has_fewer_than_40_lines():
@@ -115,8 +115,8 @@ def test_a_csv_file_keeps_its_keys_times_and_numbers(offline_reader, text, optio
         ("007;02/03/2026 10:00;19,5", GERMAN, "02/03/2026"),
         ("007;02/03/26 10:00;19,5", GERMAN, "007"),
         (";2026-03-02 10:00;19,5", GERMAN, "19.5"),
+        ("#7;2026-03-02 10:00;", GERMAN, "#7"),
         ("007;;19,5", GERMAN, "007"),
-        ("007;2026-03-02 10:00;", GERMAN, "007"),
     ],
 )
 def test_a_doubtful_row_is_refused_before_anything_is_written(offline_reader, row, options, named):
