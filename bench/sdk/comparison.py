@@ -49,10 +49,12 @@ PRODUCERS = {
 }
 PRODUCERS_OF_UNIQUE_KEYS = {
     "SDK `send`": ClientVariant(produce.send),
+    f"{BLOCKING} `post`": ClientVariant(blocking.post),
     CONFLUENT: ClientVariant(produce.confluent),
 }
 PRODUCERS_OF_UUID_KEYS = {
     "SDK `send`": ClientVariant(produce.send),
+    f"{BLOCKING} `post`": ClientVariant(blocking.post),
     CONFLUENT: ClientVariant(produce.confluent),
     "SDK `send_many`": ClientVariant(produce.send_many),
 }
@@ -91,7 +93,9 @@ SMALL_BATCH_CONSUMERS = {
 }
 SHARE_CONSUMERS = {
     ASYNCIO: ClientVariant(share.async_for, 0.25),
-    BLOCKING: ClientVariant(share.blocking_for, 0.05),
+    BLOCKING: ClientVariant(share.blocking_for, 0.25),
+    f"{BLOCKING}, `accept`": ClientVariant(partial(share.blocking_for, accepts=True), 0.25),
+    CONFLUENT: ClientVariant(share.confluent, 0.25),
 }
 
 
@@ -242,7 +246,7 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "latency": latency_rows,
     "blocking": blocking_rows,
     "poll": partial(cpu_rows, "poll", POLLING_CONSUMERS),
-    "share": partial(cpu_rows, "share group", SHARE_CONSUMERS, baseline=ASYNCIO),
+    "share": partial(cpu_rows, "share group", SHARE_CONSUMERS),
     "small-batches": partial(
         cpu_rows,
         "small batches",

@@ -63,6 +63,10 @@ class ErrorQueue:
             self.fatal, self._fatal_traceback = error, error.__traceback__
             self._wake_readers()
 
+    @property
+    def is_empty(self) -> bool:
+        return self.fatal is None and not self._pending
+
     def take(self) -> BaseException | None:
         """Return the background error to raise when the application next reads records, or None.
 

@@ -2,6 +2,10 @@
 
 The records that are sent in one event loop iteration share a timestamp and are transmitted at the
 end of that iteration. Batches therefore form even without a linger time.
+
+After several new keys in a row, `send` *defers* the following records, so that their keys are
+hashed together. They go into batches in their order, before any other record and before the
+iteration ends.
 """
 
 import asyncio
@@ -19,7 +23,7 @@ from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.config import ProducerConfig
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
-from minikafka_client.producer.key_hashes import KeyHashes
+from minikafka_client.producer.key_hashes import CACHED_KEY_MAX_BYTES, KeyHashes
 from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.partitioner import (
     StickyPartitioner,
@@ -38,6 +42,9 @@ receives a larger request, which would delay all other records.
 """
 _LONG_ITERATION_BYTES: Final = 16 * 1024
 _LONG_ITERATION_MS: Final = 2
+_NEW_KEYS_BEFORE_DEFERRING: Final = 8
+"""Deferring pays only if most keys are new, which so many in a row suggest."""
+_DEFERRED_AT_MOST: Final = 512
 
 
 class TopicQueues:
@@ -58,6 +65,14 @@ class TopicQueues:
         `Producer.partitions` has returned. Until then, `send` rejects any other partition number
         immediately.
         """
+
+
+class _Deferred(ProducerBatch):
+    """Consecutive records of one topic that have no partition until their keys are hashed."""
+
+    __slots__ = ("keys",)
+
+    keys: list[bytes]
 
 
 class RecordAccumulator:
@@ -82,12 +97,14 @@ class RecordAccumulator:
         self._key_hashes = KeyHashes()
         self._cluster = cluster
         self._config = config
-        self._half_buffer_bytes = config.buffer_bytes // 2
         self._incomplete = incomplete
         self._sender = sender
         self._loop = asyncio.get_running_loop()
         self._clock = WallClock()
         self._bytes_before_iteration = 0
+        self._deferred: _Deferred | None = None
+        self._new_key_count = 0
+        """How many keys in a row were not in the cache, within the current iteration."""
 
     # --- event loop iterations
 
@@ -105,7 +122,8 @@ class RecordAccumulator:
         return self.iteration_ms
 
     def _end_iteration(self) -> None:
-        self.iteration_ms = None
+        self.iteration_ms, self._new_key_count = None, 0
+        self._place_deferred()
         self._sender.drain()
 
     @property
@@ -129,6 +147,7 @@ class RecordAccumulator:
         key: bytes | None,
         payload: bytes,
         deadline: float | None = None,
+        may_defer: bool = False,
     ) -> Delivery:
         """Append a validated record to a batch of its partition, and return its `Delivery` handle.
 
@@ -139,15 +158,22 @@ class RecordAccumulator:
         ConfigError if the partitioner fails, or if the record exceeds both `buffer_bytes` and a
         broker's default request size limit.
         """
-        chosen = partition
+        chosen, size = partition, RECORD_OVERHEAD_BYTES + len(payload)
         if chosen is None:
             if self._partitioner is not None:
                 chosen = custom_partition(self._partitioner, self._cluster.topics[topic.name], key)
             elif self._uses_crc32:
                 chosen = crc32(key) % topic.partition_count if key else None
             elif key is not None:
+                if may_defer:
+                    self._new_key_count = 0 if key in self._key_hashes else self._new_key_count + 1
+                    if (self._deferred or self._new_key_count >= _NEW_KEYS_BEFORE_DEFERRING) and (
+                        group := self._defer(topic, key, size)
+                    ):
+                        return group.append(timestamp_ms, payload)
                 chosen = self._key_hashes[key] % topic.partition_count
-        size = RECORD_OVERHEAD_BYTES + len(payload)
+        if self._deferred is not None:
+            self._place_deferred()
         if chosen is None:
             batch = topic.sticky.batch
         else:
@@ -162,8 +188,6 @@ class RecordAccumulator:
             batch = (
                 self._next_sticky(topic, size) if chosen is None else self._new_batch(topic, chosen)
             )
-        if size > self._half_buffer_bytes:
-            self._incomplete.note_size(batch, size)
         if deadline is not None and deadline < batch.deadline:
             batch.deadline = deadline
             self._incomplete.add(batch)
@@ -171,6 +195,38 @@ class RecordAccumulator:
             batch.pinned = True
         self._incomplete.size_bytes += size
         return batch.append(timestamp_ms, payload)
+
+    def _defer(self, topic: TopicQueues, key: bytes, size_bytes: int) -> _Deferred | None:
+        """Reserve a record's place among the deferred ones, unless `append` might refuse it."""
+        incomplete, group = self._incomplete, self._deferred
+        if incomplete.size_bytes + size_bytes >= self._config.buffer_bytes:
+            return None
+        if group is None:
+            if len(key) > CACHED_KEY_MAX_BYTES:
+                return None
+            now = self._loop.time()
+            deadline = now + self._config.delivery_timeout_ms / 1000
+            group = self._deferred = _Deferred(topic.name, -1, now, deadline)
+            group.keys = []
+            incomplete.add(group)
+        elif group.done or group.topic != topic.name or len(group.keys) >= _DEFERRED_AT_MOST:
+            self._new_key_count = 0
+            return None
+        group.keys.append(key)
+        incomplete.size_bytes += size_bytes
+        return group
+
+    def _place_deferred(self) -> None:
+        group, self._deferred = self._deferred, None
+        if group is not None and not group.done:
+            self._key_hashes.preload(group.keys)
+            topic, deadline = self.topics[group.topic], group.deadline
+            records = zip(group.timestamps, group.keys, group.payloads, strict=True)
+            moved = [
+                self.append(topic, None, time_ms, key, payload, deadline)
+                for time_ms, key, payload in records
+            ]
+            self._incomplete.forward(group, moved)
 
     def _check_size(self, topic: TopicQueues, size_bytes: int) -> None:
         if size_bytes > _REQUEST_MAX_BYTES and size_bytes > self._config.buffer_bytes:
@@ -213,6 +269,7 @@ class RecordAccumulator:
         The later records thus get a full delivery timeout instead of the deadline of an older
         batch.
         """
+        self._place_deferred()
         if (topic := self.topics.get(name)) is not None:
             for queue in topic.queues.values():
                 queue.close_last()
@@ -252,6 +309,7 @@ class RecordAccumulator:
 
     def topics_in_use(self) -> list[str]:
         """Return the recently used topics, and mark the metadata of idle topics as expired."""
+        self._place_deferred()
         idle_since = self._loop.time() - _METADATA_MAX_IDLE_S
         for topic in self.topics.values():
             if topic.last_used < idle_since:
@@ -265,6 +323,7 @@ class RecordAccumulator:
         explicit partition or a custom partitioner placed them. Records for a partition that no
         longer exists are partitioned again, or fail if their partition was explicit.
         """
+        self._place_deferred()
         if info.error_code or not info.partitions:
             return
         topic = self.topics.setdefault(info.name, TopicQueues(info.name))

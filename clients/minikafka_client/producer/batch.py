@@ -70,6 +70,10 @@ class ProducerBatch(ProduceResult):
         return len(self.timestamps)
 
     @property
+    def largest_record_bytes(self) -> int:
+        return RECORD_OVERHEAD_BYTES + max(map(len, self.payloads), default=0)
+
+    @property
     def has_keys(self) -> bool:
         """Whether any record in the batch has a key. Always False after the batch succeeded or
         failed.

@@ -17,7 +17,7 @@ _M: Final = 0x5BD1E995
 _MASK: Final = 0xFFFFFFFF
 _POSITIVE: Final = 0x7FFFFFFF
 _CACHED_KEYS: Final = 1 << 16
-_CACHED_KEY_MAX_BYTES: Final = 64
+CACHED_KEY_MAX_BYTES: Final = 64
 
 _MIN_WORDS: Final = 5
 """For fewer words than this, packing costs more than it saves."""
@@ -88,7 +88,7 @@ class KeyHashes(dict[bytes, int]):
 
     def __missing__(self, key: bytes) -> int:
         hashed = murmur2(key) & _POSITIVE
-        if len(key) <= _CACHED_KEY_MAX_BYTES:
+        if len(key) <= CACHED_KEY_MAX_BYTES:
             if len(self) >= _CACHED_KEYS:
                 self.clear()
             self[key] = hashed
@@ -96,7 +96,7 @@ class KeyHashes(dict[bytes, int]):
 
     def preload(self, keys: Iterable[bytes | None]) -> None:
         """Cache the hashes of a few thousand keys, which is cheaper than hashing each by itself."""
-        new = [key for key in keys if key and len(key) <= _CACHED_KEY_MAX_BYTES and key not in self]
+        new = [key for key in keys if key and len(key) <= CACHED_KEY_MAX_BYTES and key not in self]
         if len(self) + len(new) > _CACHED_KEYS:
             self.clear()
         for _, group in groupby(sorted(new, key=len), len):

@@ -23,7 +23,6 @@ from minikafka_client.producer.batch import ProducerBatch
 from minikafka_client.producer.delivery import Delivery
 from minikafka_client.producer.incomplete_batches import IncompleteBatches
 from minikafka_client.producer.partition_queue import PartitionQueue
-from minikafka_client.producer.record import RECORD_OVERHEAD_BYTES
 
 logger = logging.getLogger(__name__)
 
@@ -188,7 +187,6 @@ class ResponseHandler:
         for part in parts.values():
             self._incomplete.add(part)
             self._incomplete.size_bytes += part.size_bytes
-            self._incomplete.note_size(part, RECORD_OVERHEAD_BYTES + max(map(len, part.payloads)))
             deliveries += map(part.delivery, range(part.record_count))
         self._incomplete.forward(batch, deliveries)
         return parts

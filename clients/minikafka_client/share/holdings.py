@@ -4,7 +4,7 @@ This module does no I/O. Times are event loop times in seconds.
 """
 
 from collections import deque
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass
 from math import inf
 from typing import Any, Final
@@ -25,6 +25,8 @@ class Held:
     locks: Locks
     lock: Lock
     keep_until: float
+    deserialized: tuple[Any, Any] | BaseException | None = None
+    """The key and the value, or the deserializer's exception, if an offer has needed them."""
 
     def keep(self, until: float) -> None:
         """Set the time until which the record's lock is renewed."""
@@ -59,6 +61,11 @@ class Holdings:
     def has_waiting(self) -> bool:
         """Whether acquired records are waiting to be returned to the application."""
         return bool(self._waiting)
+
+    @property
+    def waiting(self) -> Iterator[Held]:
+        """The records that `hand_out` would consider, in its order."""
+        return iter(self._waiting)
 
     @property
     def unread(self) -> list[ShareRecord]:
@@ -109,14 +116,18 @@ class Holdings:
         Records with expired locks are dropped, because another member may have acquired them.
         """
         while self._waiting:
-            held = self._waiting.popleft()
-            if held.lock.ends > now:
-                held.lock.is_waiting = False
-                if held.keep_until > now:
-                    held.keep(now + self._max_hold_s)
-                return held
-            self._remove(held)
+            if self._waiting[0].lock.ends > now:
+                return self.take_first(now)
+            self._remove(self._waiting.popleft())
         return None
+
+    def take_first(self, now: float) -> Held:
+        """Note that the application has the first waiting record, and return that record."""
+        held = self._waiting.popleft()
+        held.lock.is_waiting = False
+        if held.keep_until > now:
+            held.keep(now + self._max_hold_s)
+        return held
 
     def put_back(self, held: Held) -> None:
         """Put back a record that did not reach the application, so that the next read returns it
