@@ -153,6 +153,7 @@ class RecordAccumulator:
 
         `payload` is the encoded key, value and headers. `deadline` is None for a new record, and is
         the original delivery deadline for a record that the producer accepted earlier.
+        With `may_defer`, the handle's batch may be one without a partition.
 
         Raise BufferFull if a new record needs a new batch while the buffer is full. Raise
         ConfigError if the partitioner fails, or if the record exceeds both `buffer_bytes` and a
@@ -180,14 +181,8 @@ class RecordAccumulator:
             queue = topic.queues.get(chosen)
             batch = queue.unsent[-1] if queue is not None and queue.unsent else None
         if batch is None or batch.size_bytes + size > batch.limit_bytes:
-            self._check_size(topic, size)
-            if deadline is None:
-                self._incomplete.check_not_full(size)
-            if batch is not None:
-                batch.limit_bytes = 0
-            batch = (
-                self._next_sticky(topic, size) if chosen is None else self._new_batch(topic, chosen)
-            )
+            self._check_size(topic, size, is_new=deadline is None)
+            batch = self._batch_after(batch, topic, chosen, size)
         if deadline is not None and deadline < batch.deadline:
             batch.deadline = deadline
             self._incomplete.add(batch)
@@ -228,12 +223,14 @@ class RecordAccumulator:
             ]
             self._incomplete.forward(group, moved)
 
-    def _check_size(self, topic: TopicQueues, size_bytes: int) -> None:
+    def _check_size(self, topic: TopicQueues, size_bytes: int, *, is_new: bool) -> None:
         if size_bytes > _REQUEST_MAX_BYTES and size_bytes > self._config.buffer_bytes:
             raise ConfigError(
                 f"{topic.name}: a record of {size_bytes} bytes exceeds buffer_bytes and a broker's "
                 "default socket.request.max.bytes"
             )
+        if is_new:
+            self._incomplete.check_not_full(size_bytes)
 
     def expect_keys(self, keys: Iterable[bytes | None]) -> None:
         """Hash the keys of many records that are about to be appended."""
@@ -273,6 +270,15 @@ class RecordAccumulator:
         if (topic := self.topics.get(name)) is not None:
             for queue in topic.queues.values():
                 queue.close_last()
+
+    def _batch_after(
+        self, full: ProducerBatch | None, topic: TopicQueues, partition: int | None, size_bytes: int
+    ) -> ProducerBatch:
+        if full is not None:
+            full.limit_bytes = 0
+        if partition is None:
+            return self._next_sticky(topic, size_bytes)
+        return self._new_batch(topic, partition)
 
     def _next_sticky(self, topic: TopicQueues, size_bytes: int) -> ProducerBatch:
         """Choose the next batch for records without a key, with room for `size_bytes`."""
