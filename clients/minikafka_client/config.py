@@ -149,5 +149,5 @@ def at_least(name: str, value: float, least: float) -> None:
     """Raise ConfigError unless the option `name` is a number that is at least `least`."""
     if not isinstance(value, int | float):
         raise ConfigError(f"{name} is {value!r}, but must be a number")
-    if value < least:
+    if not value >= least:  # NaN fails every comparison.
         raise ConfigError(f"{name} is {value:g}, but must be at least {least:g}")

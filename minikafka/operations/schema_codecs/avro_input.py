@@ -9,14 +9,30 @@ from base64 import b64decode
 from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal, InvalidOperation
+from types import NoneType
 from typing import Any, Final
 
-from minikafka.operations.schema_codecs.json_input import NOT_FINITE, nearest_float, quoted
+from minikafka.operations.schema_codecs.json_input import (
+    NOT_FINITE,
+    mismatch,
+    nearest_float,
+    quoted,
+)
 from minikafka_client.schema_registry.avro_logical import from_underlying, to_underlying
 from minikafka_client.schema_registry.avro_types import AvroType
 from minikafka_client.schema_registry.avro_writing import Checks
 
-_DECIMALS: Final = {"millis": 3, "micros": 6, "nanos": 9}
+_JSON_TYPES: Final[Mapping[str, tuple[type, ...]]] = {
+    "null": (NoneType,),
+    "boolean": (bool,),
+    "int": (int,),
+    "long": (int,),
+    "float": (int, float),
+    "double": (int, float),
+    "string": (str,),
+    "enum": (str,),
+}
+"""The JSON values that each Avro type takes without a conversion."""
 _REASONS_CHARACTERS: Final = 500
 """The maximum length of the message that says why no branch of a union fits a value. Without a
 limit, the message can double in length at each level of nesting.
@@ -37,10 +53,7 @@ class PlainReader:
         self._chosen: dict[tuple[AvroType, int], tuple[Any, tuple[str, Any] | str]] = {}
 
     def typed(self, of: AvroType, value: Any) -> Any:
-        """Convert a JSON value to the Python value that the SDK's serializer expects.
-
-        A value of the wrong type is returned unchanged, and the serializer then rejects it.
-        """
+        """Convert a JSON value to the Python value that the SDK's serializer expects."""
         match of.kind, value:
             case "record", dict():
                 return self._typed_record(of, value)
@@ -59,9 +72,12 @@ class PlainReader:
         if aliases := value.keys() - {each.name for each in of.fields}:
             for field in of.fields:
                 given = [each for each in field.names if each in value]
-                if repeated := aliases.intersection(given[1:]):
-                    where = f"{of.name}.{field.name}"
-                    raise ValueError(f"{where}: the field is also given as {min(repeated)}")
+                for alias in given[1:]:
+                    if alias in aliases and value[alias] != value[given[0]]:
+                        where = f"{of.name}.{field.name}"
+                        raise ValueError(
+                            f"{where}: its alias {alias} has another value; remove one"
+                        )
         typed = {}
         for name, each in value.items():
             try:
@@ -117,8 +133,6 @@ class PlainReader:
 
     def typed_scalar(self, of: AvroType, value: Any) -> Any:
         logical = (of.logical_type or "") if to_underlying(of) else ""
-        if value is None and of.kind != "null":
-            raise ValueError(f"expected {logical or of.name}, not null")
         self.may_be_standard |= of.kind in ("bytes", "fixed") and isinstance(value, str)
         if logical == "decimal" and type(value) in (str, int, float, Decimal):
             try:
@@ -141,7 +155,7 @@ class PlainReader:
             case "float" | "double", str() if value in NOT_FINITE:
                 return float(value)
             case _:
-                return float(value) if isinstance(value, Decimal) else value
+                return _unconverted(of, value)
 
 
 class LenientReader(PlainReader):
@@ -167,7 +181,8 @@ class LenientReader(PlainReader):
                 return int(value)
             case "long", str() if of.logical_type in ("timestamp-nanos", "local-timestamp-nanos"):
                 at = _parsed_time(of.logical_type, value)
-                return _nanoseconds(at.replace(tzinfo=at.tzinfo or UTC), value)
+                is_local = of.logical_type.startswith("local")
+                return _nanoseconds(at.replace(tzinfo=UTC) if is_local else at, value)
             case _:
                 return super().typed_scalar(of, value)
 
@@ -187,9 +202,9 @@ class StandardReader(PlainReader):
 
     def typed_scalar(self, of: AvroType, value: Any) -> Any:
         if of.kind not in ("bytes", "fixed") or not isinstance(value, str):
-            if of.kind in ("float", "double"):
+            if of.kind in ("float", "double") or of.logical_type == "date":
                 return super().typed_scalar(of, value)
-            return float(value) if isinstance(value, Decimal) else value
+            return _unconverted(of, value)
         data = value.encode("latin-1")
         if of.logical_type == "decimal" and (to_decimal := from_underlying(of)):
             return to_decimal(data)  # The serializer then checks the precision.
@@ -200,6 +215,13 @@ def branches_of(union: AvroType) -> list[AvroType]:
     return [each for each in union.members if each.kind != "null"]
 
 
+def _unconverted(of: AvroType, value: object) -> object:
+    """Refuse a value of the wrong type here, because the serializer would name Python's type."""
+    if type(value) not in _JSON_TYPES.get(of.kind, ()):
+        raise mismatch(value, of.logical_type if to_underlying(of) and of.logical_type else of.name)
+    return value
+
+
 def _nanoseconds(at: datetime, text: str) -> int:
     """Return the nanoseconds since 1970, including the digits of `text` that `at` cannot hold."""
     rest = re.search(r"[.,]\d{6}(\d{1,3})", text)
@@ -208,19 +230,14 @@ def _nanoseconds(at: datetime, text: str) -> int:
 
 
 def _parsed_time(logical: str, text: str) -> Any:
-    """Parse ISO 8601 text for a logical type. Raises ValueError if a part of it would be lost."""
-    name, _, unit = logical.rpartition("-")
+    """Parse ISO 8601 text for a logical type, whose precision the serializer then applies."""
+    name = logical.rsplit("-", 1)[0]
     try:
-        parsed = _TIME_PARSERS[name or logical](text)
+        parsed: Any = _TIME_PARSERS[name](text)
     except ValueError:
         raise ValueError(f"{quoted(text)} is not a valid {logical} in ISO 8601 format") from None
-    has_zone = getattr(parsed, "tzinfo", None) is not None
-    if name == "timestamp" and not has_zone:
+    if name == "timestamp" and parsed.tzinfo is None:
         raise ValueError(f"the time {text} has no time zone; append one, such as Z or +01:00")
-    if name != "timestamp" and has_zone:
-        raise ValueError(f"a {logical} cannot hold the time zone of {text}; remove it")
-    if (count := _DECIMALS.get(unit)) and re.search(rf"[.,]\d{{{count}}}0*[1-9]", text):
-        raise ValueError(f"a {logical} holds {count} decimals, but {text} has more")
     return parsed
 
 

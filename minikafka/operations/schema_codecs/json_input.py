@@ -1,13 +1,20 @@
-"""The rules for JSON input that all formats share, so that no part of it is silently dropped."""
+"""The rules for JSON input that Avro and Protobuf share, so that no part of it is lost."""
 
 import json
 import math
 import struct
 from collections.abc import Iterator
+from decimal import Decimal
 from typing import Any, Final
 
 NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 _FLOAT: Final = struct.Struct("<f")
+
+
+class Number(str):
+    """A JSON number as it was written, because parsing it as a float would round it."""
+
+    __slots__ = ()
 
 
 class _RepeatedKeyError(Exception):
@@ -47,6 +54,21 @@ def _repeats(value: object, path: str) -> Iterator[str]:
             yield from _repeats(each, inner)
 
 
+def mismatch(value: object, expected: str) -> ValueError:
+    match value:
+        case Number() | int() | Decimal() if not isinstance(value, bool):
+            shown = f"the number {value!s:.60}"
+        case str():
+            shown = quoted(value)
+        case list():
+            shown = "an array"
+        case dict():
+            shown = "an object"
+        case _:
+            shown = json.dumps(value)
+    return ValueError(f"expected {expected}, not {shown}")
+
+
 def quoted(text: str) -> str:
     """Return the start of a text as a JSON string, for a message."""
     shown = json.dumps(text if len(text) <= 60 else f"{text[:60]}…", ensure_ascii=False)
@@ -54,17 +76,14 @@ def quoted(text: str) -> str:
 
 
 def nearest_float(digits: str, kind: str) -> float:
-    """Return the `float` or `double` that is nearest to a decimal number.
-
-    Raises ValueError if the number would become infinite, or would become zero.
-    """
+    """Round a number to a `float` or a `double`. Raises ValueError if it becomes infinite."""
     nearest = float(digits)
     if kind == "float":
         try:
             (nearest,) = _FLOAT.unpack(_FLOAT.pack(nearest))
         except OverflowError:
             nearest = math.inf
-    if math.isinf(nearest) or (not nearest and digits.lower().partition("e")[0].strip("+-0.")):
+    if math.isinf(nearest):
         raise ValueError(f"{digits:.60} is out of the range of {kind}")
     return nearest
 

@@ -9,7 +9,6 @@ from functools import cached_property
 from typing import Any, Final
 
 from minikafka.operations.schema_codecs.documents import Document, Encoded
-from minikafka.operations.schema_codecs.json_input import load_json
 from minikafka.records.json_text import check_json, compact
 from minikafka_client.schema_registry.schemas import ResolvedSchema
 
@@ -32,16 +31,16 @@ class JsonSchemaFormat:
         return Document(text)
 
     def encode(self, document: Document) -> Encoded:
-        # The validator would see only the last value of a repeated key, and would accept NaN.
-        load_json(document.text, "$", parse_int=str, parse_constant=_refuse_constant)
-        self._validate(payload := compact(document.text).encode())
+        # The validator accepts NaN. Like the SDK's serializer, refuse it for strict readers' sake.
+        json.loads(document.text, parse_int=str, parse_constant=_refuse_constant)
+        self.validate(payload := compact(document.text).encode())
         return Encoded(payload)
 
     def example(self, message: str | None) -> object:
         return _example(json.loads(self._schema.schema.text))
 
     @cached_property
-    def _validate(self) -> Callable[[bytes], object]:
+    def validate(self) -> Callable[[bytes], object]:
         from minikafka_client.schema_registry.json_schema import validating_parser  # noqa: PLC0415  # It needs an extra.
 
         return validating_parser(self._schema)

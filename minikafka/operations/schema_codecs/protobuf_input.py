@@ -2,21 +2,20 @@
 
 The library's parser is not used, because it changes much of the input that Protobuf's JSON mapping
 forbids. For example, it skips invalid characters in base64, and reads "" as an empty message.
+Checks in front of that parser would have to walk the same types, and would be nearly as long.
 """
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from minikafka.operations.schema_codecs.json_input import load_json, quoted
+from minikafka.operations.schema_codecs.json_input import Number, load_json, mismatch, quoted
 from minikafka.operations.schema_codecs.protobuf_json import ANY, UNDECODED, VALUE
 from minikafka.operations.schema_codecs.protobuf_scalars import (
     NULL_VALUE,
-    Number,
     binary,
     duration,
     floating,
-    mismatch,
     scalar,
     string,
     timestamp,

@@ -3,7 +3,6 @@
 Each function raises ValueError for a value that the JSON mapping forbids or the type cannot hold.
 """
 
-import json
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress
@@ -13,8 +12,8 @@ from typing import Any, Final
 
 from minikafka.operations.schema_codecs.json_input import (
     NOT_FINITE,
+    mismatch,
     nearest_float,
-    quoted,
     shortest_float,
 )
 from minikafka.text.wording import some_of
@@ -28,27 +27,6 @@ _DURATION: Final = re.compile(r"(-?)(\d{1,12})(?:\.(\d{1,9}))?s", re.ASCII)
 _DURATION_MAX_S: Final = 315_576_000_000
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _FROM_URL_SAFE: Final = str.maketrans("-_", "+/")
-
-
-class Number(str):
-    """A JSON number as it was written, because parsing it as a float would round it."""
-
-    __slots__ = ()
-
-
-def mismatch(value: object, expected: str) -> ValueError:
-    match value:
-        case Number():
-            shown = f"the number {value:.60}"
-        case str():
-            shown = quoted(value)
-        case list():
-            shown = "an array"
-        case dict():
-            shown = "an object"
-        case _:
-            shown = json.dumps(value)
-    return ValueError(f"expected {expected}, not {shown}")
 
 
 def scalar(field: Any, value: object) -> object:

@@ -175,6 +175,7 @@ def test_sdk_arguments_in_errors_become_settings() -> None:
     assert with_option_names(message) == (
         "raise max.request.size or delivery.timeout.ms for the topic user_events"
     )
+    assert with_option_names("max_request_bytes (max.request.size)") == "max.request.size"
 
 
 def test_quotes_are_removed_but_a_password_may_have_its_own(tmp_path: Path) -> None:

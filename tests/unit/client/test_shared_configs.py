@@ -96,3 +96,9 @@ def test_a_jaas_line_without_exactly_one_login_is_refused_without_its_secrets(op
     with pytest.raises(ConfigError, match=r"sasl\.jaas\.config") as raised:
         login(f"{MODULE}{options};")
     assert "hush" not in str(raised.value)
+
+
+@pytest.mark.parametrize("option", ["linger_ms", "request_timeout_ms"])
+def test_nan_is_not_a_valid_time(option):
+    with pytest.raises(ConfigError, match=f"{option} is nan"):
+        Producer("localhost:1", **{option: float("nan")})

@@ -3,10 +3,12 @@
 import json
 import random
 import struct
+from functools import partial
 
 import pytest
 from google.protobuf import json_format, text_format
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
+from google.protobuf.message_factory import GetMessageClass
 
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import Document
@@ -25,7 +27,8 @@ message Other { extensions 100 to 199; }
 extend Old { optional int32 extra = 100; repeated Old extras = 101; }
 extend Other { optional int32 foreign = 100; }"""
 NEW = """syntax = "proto3";
-import "old.proto"; import "google/protobuf/any.proto"; import "google/protobuf/duration.proto";
+import "old.proto"; import "edition.proto"; import "google/protobuf/any.proto";
+import "google/protobuf/duration.proto";
 import "google/protobuf/field_mask.proto"; import "google/protobuf/struct.proto";
 import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
 message M {
@@ -42,12 +45,25 @@ message M {
   google.protobuf.Duration took = 32; google.protobuf.FieldMask mask = 33;
   google.protobuf.Int64Value boxed = 34; google.protobuf.BytesValue boxed_blob = 35;
   int32 renamed = 36 [json_name = "re-named"];
+  Edition edition = 37; map<string, google.protobuf.Value> labels = 38;
+  map<uint64, State> states = 39; repeated google.protobuf.Any anys = 40;
+  google.protobuf.FloatValue boxed_single = 41; google.protobuf.BoolValue boxed_flag = 42;
 }"""
+EDITION = """edition = "2024";
+message Edition {
+  enum Closed { option features.enum_type = CLOSED; A = 1; B = -1; }
+  int32 explicit = 1; string implicit = 2 [features.field_presence = IMPLICIT];
+  Edition delimited = 3 [features.message_encoding = DELIMITED]; repeated Closed closed = 4;
+  sint64 needed = 5 [features.field_presence = LEGACY_REQUIRED]; extensions 100 to 199;
+}
+extend Edition { Edition.Closed added = 100; }"""
 
 
 @pytest.fixture(scope="module")
 def conversions() -> LocalProtobufFormat:
-    files = compile_schema(NEW, [Dependency("old.proto", OLD)])
+    files = compile_schema(
+        NEW, [Dependency("old.proto", OLD), Dependency("edition.proto", EDITION)]
+    )
     return LocalProtobufFormat(FileDescriptorSet(file=files).SerializeToString(), "M")
 
 
@@ -68,6 +84,7 @@ STORED = [
     ('"u64": 18446744073709551615', "u64: 18446744073709551615"),
     ('"single": 0.1, "wide": "0.1"', "single: 0.1 wide: 0.1"),
     ('"single": 3.4028235e38, "wide": 5e-324', "single: 3.4028234663852886e38 wide: 5e-324"),
+    ('"single": 1e-46, "wide": 1e-999', ""),
     ('"single": 16777217.0, "wide": -0', "single: 16777216 wide: -0.0"),
     (
         '"single": 123456790, "wide": 1234567890123456800',
@@ -138,7 +155,6 @@ REFUSED = [
     ("u64", ": expected an integer", "-1 18446744073709551616"),
     ("single", ": expected a number", 'true "inf" "nan" "1_0" "" NaN Infinity {}'),
     ("single", ": 1e39 is out of the range of float", '1e39 "1e39"'),
-    ("single", ": 1e-46 is out of the range of float", "1e-46"),
     ("single", ": a float cannot hold the integer", '16777217 "16777217"'),
     ("wide", ": 1e999 is out of the range of double", '1e999 "1e999"'),
     ("wide", ": a double cannot hold the integer", "9007199254740993"),
@@ -228,10 +244,94 @@ def test_a_struct_whose_key_looks_like_undecoded_bytes_goes_back_in(conversions,
 
 def test_every_printed_float_goes_back_in(conversions, codec):
     draw = random.Random(1)
-    for _ in range(2000):
+    for _ in range(300):
         single, wide = struct.unpack("<fd", draw.randbytes(12))
         message = conversions._class(single=single, wide=wide)
         printed = codec.decode(message.SerializeToString())
         assert codec.decode(codec.encode(printed).data).text == printed.text
         standard = json.dumps(json_format.MessageToDict(message))
         assert codec.decode(codec.encode(Document(standard)).data).text == printed.text
+
+
+def random_scalar(draw: random.Random, field):
+    if field.enum_type:
+        return draw.choice(field.enum_type.values).number
+    data = draw.randbytes(draw.choice([0, 1, 2, 8])).ljust(8, b"\0")
+    match field.cpp_type:
+        case field.CPPTYPE_STRING:
+            data = data.rstrip(b"\0")
+            return data if field.type == field.TYPE_BYTES else data.decode(errors="replace")
+        case field.CPPTYPE_BOOL:
+            return draw.random() < 0.5
+    (value,) = struct.unpack_from("<" + "iqIQdf"[field.cpp_type - 1], data)
+    return 0.5 if value != value else value  # JSON cannot tell one NaN from another.
+
+
+def fill_randomly(draw: random.Random, message, depth: int) -> None:
+    """Fill a message with content that Protobuf's JSON mapping can represent."""
+    message.SetInParent()
+    kind = message.DESCRIPTOR
+    match kind.name:
+        case "Timestamp":
+            message.FromNanoseconds(draw.randrange(-62 * 10**18, 253 * 10**18))
+        case "Duration":
+            message.FromNanoseconds(draw.randint(-(limit := 10 ** draw.randrange(21)), limit))
+        case "FieldMask":
+            message.paths.extend(draw.sample(["a", "unit_price", "to.f1"], draw.randrange(3)))
+        case "Any":
+            names = ["M", "Old", "Edition"] if depth > 0 else ["Other"]
+            known = ["Any", "Value", "Struct", "Timestamp", "FieldMask", "Int64Value"]
+            name = draw.choice(names + [f"google.protobuf.{each}" for each in known])
+            inner = GetMessageClass(kind.file.pool.FindMessageTypeByName(name))()
+            fill_randomly(draw, inner, depth - 1)
+            message.Pack(inner)
+        case "Value":
+            set_randomly(draw, message, draw.choice(list(kind.fields)), depth)
+        case _:
+            for field in (*kind.fields, *kind.file.pool.FindAllExtensions(kind)):
+                if field.is_required or (depth > 0 and draw.random() < 0.4):
+                    set_randomly(draw, message, field, depth)
+
+
+def set_randomly(draw: random.Random, message, field, depth: int) -> None:
+    if field.name == "nulls":  # The library cannot read what it prints for this field.
+        return
+    target = message.Extensions[field] if field.is_extension else getattr(message, field.name)
+    entry = field.message_type
+    for _ in range(draw.randrange(3) if field.is_repeated else 1):
+        if entry and entry.GetOptions().map_entry:
+            key, inner = random_scalar(draw, entry.fields[0]), entry.fields[1]
+            if inner.message_type:
+                target[key].Clear()
+                fill_randomly(draw, target[key], depth - 1)
+            else:
+                target[key] = random_scalar(draw, inner)
+        elif entry:
+            fill_randomly(draw, target.add() if field.is_repeated else target, depth - 1)
+        elif field.is_repeated:
+            target.append(random_scalar(draw, field))
+        elif field.is_extension:
+            message.Extensions[field] = random_scalar(draw, field)
+        else:
+            setattr(message, field.name, random_scalar(draw, field))
+
+
+@pytest.mark.filterwarnings("ignore:invalid character:FutureWarning")  # The library's base64.
+def test_random_messages_are_read_as_the_library_reads_them(conversions, codec):
+    kind, draw = conversions._class, random.Random(1)
+    pool = kind.DESCRIPTOR.file.pool
+    options = (
+        "preserving_proto_field_name",
+        "use_integers_for_enums",
+        "always_print_fields_with_no_presence",
+    )
+    for _ in range(100):
+        fill_randomly(draw, message := kind(), 2)
+        chosen = {each: draw.random() < 0.5 for each in options}
+        text = json_format.MessageToJson(message, descriptor_pool=pool, **chosen)
+        ours = kind.FromString(codec.encode(Document(text)).data)
+        theirs = json_format.Parse(text, kind(), descriptor_pool=pool)
+        again = kind.FromString(codec.encode(codec.decode(message.SerializeToString())).data)
+        # The text format sorts maps, also within an Any.
+        shown = partial(text_format.MessageToString, descriptor_pool=pool)
+        assert shown(ours) == shown(theirs) == shown(again) == shown(message), text

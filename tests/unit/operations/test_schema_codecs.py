@@ -105,6 +105,8 @@ def test_a_malformed_uuid_is_readable_but_not_writable():
 
 def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
     assert encode(avro(["null", "string"]), '{"f": {"string": "a"}}') == b"\x02\x02a"
+    day = Document('{"f": "1970-01-02"}', is_avro_json=True)
+    assert avro(logical("int", "date")).encode(day).data == b"\x02"
     codec = avro(MONEY)
     payload = encode(codec, '{"f": 12345678901234567890.1}')
     assert codec.decode(payload).text == '{"f": "12345678901234567890.10"}'
@@ -113,7 +115,6 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
 @pytest.mark.parametrize(
     ("kind", "text", "reason"),
     [
-        ("long", '{"f": 1.5}', "R.f: expected long"),
         ("int", '{"f": 2147483648}', "out of the range"),
         (["null", "int"], '{"g": 1}', "R has no field g"),
         ("long", '{"f": 1e999999999}', "expected long"),
@@ -125,18 +126,18 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
         (INSTANT, '{"f": "2026-01-02 03:04"}', "no time zone"),
         ("int", '{"f": 1, "f": 2}', "R.f: the key appears twice"),
         ("double", '{"f": 1e999}', "R.f: 1E.999 is out of the range of double"),
-        ("float", '{"f": 1e-60}', "out of the range of float"),
         ("bytes", '{"f": {"base64": "a b"}}', 'R.f: "a b" is not base64'),
-        (INSTANT, '{"f": "2026-01-02 03:04:05.0000001Z"}', "holds 6 decimals"),
         (INSTANT, '{"f": "noon"}', 'R.f: "noon" is not a valid timestamp-micros'),
-        (logical("int", "time-millis"), '{"f": "03:04:05.0001"}', "holds 3 decimals"),
-        (logical("int", "time-millis"), '{"f": "03:04+01:00"}', "cannot hold the time zone"),
-        (logical("long", "local-timestamp-millis"), '{"f": "2026-01-02 03:04Z"}', "time zone"),
-        (logical("long", "local-timestamp-nanos"), '{"f": "2026-01-02 03:04Z"}', "time zone"),
+        ("int", '{"f": "1"}', 'R.f: expected int, not "1"'),
+        ("long", '{"f": 1.5}', "R.f: expected long, not the number 1.5"),
+        ("double", '{"f": true}', "R.f: expected double, not true"),
+        (["null", "string"], '{"f": {}}', "R.f: expected string, not an object"),
+        (INSTANT, '{"f": []}', "R.f: expected timestamp-micros, not an array"),
+        (record("A"), '{"f": 1}', "R.f: expected A, not the number 1"),
         (
             record("A") | {"fields": [{"name": "new", "aliases": ["old"], "type": "int"}]},
             '{"f": {"old": 1, "new": 2}}',
-            "R.f: A.new: the field is also given as old",
+            "R.f: A.new: its alias old has another value",
         ),
         pytest.param("int", "[" * 200_000, "JSON", id="deep"),
     ],
@@ -144,6 +145,27 @@ def test_avro_accepts_its_standard_json_encoding_and_decimals_as_numbers():
 def test_avro_rejects_text_that_it_cannot_store_exactly(kind, text, reason):
     with pytest.raises(ValueError, match=reason):
         encode(avro(kind), text)
+
+
+@pytest.mark.parametrize(
+    ("kind", "given", "stored"),
+    [
+        (logical("long", "timestamp-millis"), "1970-01-01T01:00:01.234999+01:00", 1234),
+        (INSTANT, "1970-01-01T00:00:00.000001999Z", 1),
+        (logical("int", "time-millis"), "00:00:01.234999+01:00", 1234),
+        (logical("long", "local-timestamp-millis"), "1970-01-01T00:00:01.234999+01:00", 1234),
+        (logical("long", "local-timestamp-nanos"), "1970-01-01T00:00:00.000000001+01:00", 1),
+        ("float", 1e-60, 0),
+        (
+            record("A") | {"fields": [{"name": "new", "aliases": ["old"], "type": "int"}]},
+            {"old": 1, "new": 1},
+            {"new": 1},
+        ),
+    ],
+)
+def test_avro_applies_the_precision_that_a_type_declares(kind, given, stored):
+    codec = avro(kind)
+    assert encode(codec, json.dumps({"f": given})) == encode(codec, json.dumps({"f": stored}))
 
 
 async def test_protobuf_uses_names_imports_and_the_chosen_message():
@@ -233,10 +255,9 @@ async def test_json_schema_validates_and_keeps_every_digit():
     assert encode(codec, codec.example()) == b'{"n":0}'
     with pytest.raises(ValueError, match=r"\$\.n: 'x' is not of type 'number'"):
         encode(codec, '{"n": "x"}')
-    with pytest.raises(ValueError, match=r"\$\.n: the key appears twice"):
-        encode(codec, '{"n": "x", "n": 1}')
     with pytest.raises(ValueError, match="NaN is not valid JSON"):
         encode(codec, '{"n": NaN}')
+    codec.check(b'{"n": NaN}')  # The SDK's deserializer reads it, so a record may be copied.
 
 
 def test_nested_unions_of_similar_records_do_not_take_exponential_time() -> None:
