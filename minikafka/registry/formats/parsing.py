@@ -37,6 +37,8 @@ def parse_schema(
 
     `dependencies` are all schemas that it refers to, directly or indirectly, each listed after its
     own dependencies. With `normalize`, the stored text is sorted wherever the order has no meaning.
+    That covers Avro's properties and aliases, the keys of a JSON schema's objects, and Protobuf's
+    imports, fields, reserved numbers and names, and enum values after the first.
 
     Pass `strict=False` for a schema that is already stored or is being imported. This tolerates
     mistakes that other registries accept and that do not prevent a comparison, such as an invalid
