@@ -59,7 +59,8 @@ def check_caller(headers: Mapping[str, str], token: str | None) -> None:
 def check_change(content_type: str, *, read_only: bool) -> None:
     """Reject a POST request if the console is read-only or if the body is not JSON.
 
-    Requiring JSON blocks requests from plain HTML forms on other sites.
+    Requiring JSON blocks requests from plain HTML forms on other sites. A read-only console rejects
+    even previews, because a rule without exceptions also covers future routes.
     """
     if read_only:
         raise RequestError("This console is read-only.", HTTPStatus.FORBIDDEN)

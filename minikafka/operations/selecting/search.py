@@ -65,7 +65,8 @@ class TextSearch:
         the search text.
 
         This check speeds up a search, because it avoids decoding the key and the headers of most
-        records. The measurements are in docs/design/tools.md#searching-and-sorting.
+        records. With such checks, the console searches 40,000 to 66,000 small JSON records a second
+        on a 2 GHz Xeon (`long_runs.console.journeys`).
         """
         if decoder.formats["key"] or decoder.formats["headers"]:
             return False

@@ -76,7 +76,8 @@ class SetMode(NamedTuple):
 class HighestIds(NamedTuple):
     """A record that stores the highest schema id that has been used in each schema context.
 
-    Without it, an id could be reused after its schema has been deleted and compacted away.
+    Without it, an id could be reused after its schema has been deleted and compacted away. It ends
+    every batch, so that compaction also keeps the last batch, which holds the sequence number.
     """
 
     ids: Mapping[str, int]

@@ -4,6 +4,10 @@ All registry instances write with the same producer id, as if they were one idem
 Each instance derives the next sequence number from the last batch that it has read, and the
 partition leader appends a batch only if it has the next sequence number (KIP-98). An instance that
 has not read all earlier batches therefore cannot append (docs/design/tools.md#concurrent-writers).
+
+A broker accepts any sequence number after `producer.id.expiration.ms` without a write. An instance
+reads the topic to its end just before it computes a batch, so an outdated batch could be appended
+only if it were delayed for that whole time.
 """
 
 from collections.abc import Iterator, Sequence

@@ -334,6 +334,7 @@ def network_limits(settings: BrokerSettings) -> NetworkLimits:
         max_connection_creation_rate=settings.max_connection_creation_rate,
         max_connections_per_ip=settings.max_connections_per_ip,
         max_connections_per_ip_overrides=settings.max_connections_per_ip_overrides,
+        # With Kafka's default of 100 KiB, a large response would need more event loop iterations.
         send_buffer_bytes=_explicit_or(settings, "socket.send.buffer.bytes", OS_DEFAULT),
         receive_buffer_bytes=_explicit_or(settings, "socket.receive.buffer.bytes", OS_DEFAULT),
         listen_backlog=_explicit_or(settings, "socket.listen.backlog.size", LISTEN_BACKLOG),
