@@ -44,7 +44,8 @@ async def idle_follower_with_all_records_stays_in_the_isr(world: World) -> None:
 
 
 async def slightly_lagging_follower_stays_in_the_isr(world: World) -> None:
-    await start_cluster(world)
+    # With the default flushing, acks=1 waits for the follower, which then never lags.
+    await start_cluster(world, flush_messages="1000")
     world.loop.network.link("b3", "b1").latency_s = 0.2
     until = world.loop.now + 12
     while world.loop.now < until:
