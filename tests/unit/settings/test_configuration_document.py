@@ -26,11 +26,12 @@ LOOKUPS = (
 
 
 def listed_keys(heading: str | None = None) -> list[str]:
-    """Return the key of each table row under a second-level heading, or on the whole page."""
+    """Return the keys of the rows and lists under a second-level heading, or on the whole page."""
     text = configuration_document()
     if heading is not None:
         text = text.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return re.findall(r"^\| `([^`]+)` \|", text, re.MULTILINE)
+    unused = "".join(re.findall(r"(?s)Keys without an effect: .*?`\.", text))
+    return re.findall(r"(?m)^\| `([^`]+)` \|", text) + re.findall(r"`([^`]+)`", unused)
 
 
 def test_document_is_up_to_date() -> None:
