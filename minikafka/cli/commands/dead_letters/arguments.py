@@ -8,7 +8,8 @@ from minikafka.cli.terminal.help_pages import with_help
 
 _HELP: Final = """\
 List the records that services or share groups have given up on, and send them
-back to their original topics.
+back to their original topics. The dead letters may come from the SDK, a broker
+or Spring for Apache Kafka.
 
 examples:
   minikafka dead-letters list orders.dead
@@ -34,8 +35,26 @@ examples:
   minikafka dead-letters resend orders.dead 0:17
   minikafka dead-letters resend orders.dead --origin orders --dry-run
 
-For permissions and unusual cases, see
-docs/reference/cli.md#resending-dead-letters.
+A record keeps its key, value and headers, and gets a new timestamp. It goes to
+its original partition, or by its key if that is gone. Records of one key, or
+from one partition of the dead-letter topic, keep their order. Several dead
+letters of one record are sent once, if they are within 100,000 selected
+records of each other. New and aborted dead letters are ignored.
+
+For a broker's dead letter, the command reads the original record. If that is
+gone or was aborted, it sends the dead letter's copy, which may lack the
+headers. It skips a dead letter whose cause is UnreadableBatch, and one without
+an origin unless you give its position and --to.
+
+If a destination topic is missing, a broker rejects a record, or there is
+neither an original nor a copy, the command sends the others and exits with
+status 1. In the last case, it sends nothing if you gave that position. It also
+exits with status 1 at an open transaction. It reads the partitions in
+ascending order, and after Ctrl-C prints the position that it has reached.
+
+It needs READ on the dead-letter topic and on the originals of a broker's dead
+letters, and WRITE and DESCRIBE_CONFIGS on the destinations. It uses no group.
+For the risks, see docs/reference/cli.md#resending-dead-letters.
 """,
 }
 

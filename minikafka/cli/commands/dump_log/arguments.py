@@ -25,6 +25,9 @@ status 1. It detects CRC mismatches, trailing bytes that are not a batch,
 indexes that do not match their log, and records that cannot be decoded. It
 still prints the intact batches that follow the damage. Like Kafka's tool, it
 also lists gaps in the offsets, which are normal in a compacted log.
+
+After a power failure, the segments can lack the last minute's records until
+the node has started and restored them from its journal.
 """
 
 

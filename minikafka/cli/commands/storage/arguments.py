@@ -14,6 +14,13 @@ those of Kafka's storage tool.
 examples:
   minikafka storage random-uuid
   minikafka storage info -c server.properties
+
+Kafka 4.3 and 4.4 read the files that `format` writes, and minikafka starts on
+directories that either has formatted.
+
+If root runs `format` or `repair`, each new file and directory gets the owner
+of the directory that contains it. To format a new disk, first create its
+directory for the node's user.
 """
 _ACTION_HELP: Final = {
     "random-uuid": """\
