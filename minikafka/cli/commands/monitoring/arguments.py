@@ -12,6 +12,8 @@ Grafana. Existing files are never overwritten.
 examples:
   minikafka monitoring monitoring
   minikafka monitoring monitoring kafka1:9404 kafka2:9404 kafka3:9404
+
+more examples:
   minikafka monitoring monitoring --must-run billing --must-run shipping
 """
 
