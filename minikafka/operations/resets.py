@@ -79,8 +79,9 @@ class ResetPlan(NamedTuple):
     """The changes that an offset reset will make to one group's committed offsets.
 
     `left_out` holds the partitions of the group's topics that the default selection omits, because
-    they have no committed offset. `is_standalone` says that the group has offsets but has never had
-    a member, so that the lack of members does not show that its consumers have stopped.
+    they have no committed offset. `is_standalone` says that the reset replaces offsets of a group
+    that has never had a member, so that the lack of members does not show that its consumers have
+    stopped.
     """
 
     group_id: str
@@ -135,7 +136,9 @@ async def plan_reset(
             survey, {p: _requested_offset(target, p, stored.get(p)) for p in wanted}
         )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
-    is_standalone = group is not None and not group.protocol_type and bool(stored)
+    # A script that gives a new group its first offsets replaces none.
+    replaces = any(before not in (None, after) for _, before, after in changes)
+    is_standalone = replaces and group is not None and not group.protocol_type
     return ResetPlan(group_id, changes, is_share_group, left_out, is_standalone)
 
 

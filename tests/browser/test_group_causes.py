@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from threading import Event
 
@@ -12,7 +12,7 @@ from long_runs.console.chromium import click, in_other_thread
 from playwright.sync_api import Locator, Page, expect
 
 from minikafka.testing import Cluster, connect
-from minikafka_client import Admin, Consumer, Producer, TopicPartition
+from minikafka_client import Admin, BrokerError, Consumer, Producer, TopicPartition
 
 MANUAL = {"group_protocol": "consumer", "auto_commit_ms": None, "start": "earliest"}
 
@@ -128,10 +128,16 @@ def test_a_consumer_that_hangs_before_its_first_commit_is_found(page, url, clust
         expect(page.locator("tbody td:nth-child(2)")).to_have_text(["up to 500", "at least 1"])
         expect(page.get_by_role("link", name="Find the cause")).to_have_count(2)
         page.get_by_role("link", name="Find the cause").first.click()
+        # While the log is quiet, the consumer may also have started at its end.
+        expect(reasons(page)).to_contain_text("it may be stuck before its first commit")
+        expect(reasons(page).locator(".badge")).to_have_text(["no committed offset"])
+        with connect(Producer, cluster.bootstrap) as producer:
+            in_other_thread(partial(producer.send, "new-none", b"v"))
         titles = ["no progress", "no committed offset"]
         expect(reasons(page).locator(".badge")).to_have_text(titles)
-        expect(page.locator(".facts dd").first).to_have_text("up to 500")
-    with connect(Admin, cluster.bootstrap) as admin:
+        expect(page.locator(".facts dd").first).to_have_text("up to 501")
+    # The coordinator may already have removed the group.
+    with connect(Admin, cluster.bootstrap) as admin, suppress(BrokerError):
         in_other_thread(partial(admin.delete_group, "new-none"))
     expect(page.get_by_role("alert")).to_contain_text("There is no group new-none. A group without")
     expect(page.locator("main")).not_to_contain_text("GROUP_ID_NOT_FOUND")

@@ -106,9 +106,14 @@ async def _observe(
         progress.excuse(now_ms, blocked)
         trend = trend_of(history.commits.points, history.lags.points, progress.since_ms)
         judged, waits_s = progress.without_markers(owned), progress.waits_s(now_ms)
-        is_unstable = progress.keeps_losing_members
         reasons = lag_causes(
-            judged, trend, blocked, waits_s, progress.patience_s, keeps_losing_members=is_unstable
+            judged,
+            trend,
+            blocked,
+            waits_s,
+            progress.patience_s,
+            standstills_s=progress.standstills_s(now_ms),
+            keeps_losing_members=progress.keeps_losing_members,
         )
         causes = [each._asdict() for each in reasons]
         shown = verdict(judged, trend, waits_s) if found.group.members and not causes else None
@@ -142,7 +147,7 @@ async def _read_tails(
     undecided: set[TopicPartition] = set()
     due = [
         name
-        for name, wait_s in progress.waits_s(now_ms).items()
+        for name, wait_s in progress.standstills_s(now_ms).items()
         if wait_s >= OVERDUE_S and stalls[name].has_record is None and name not in blocked
     ]
 

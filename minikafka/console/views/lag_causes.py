@@ -71,13 +71,14 @@ def lag_causes(
     waits_s: Mapping[TopicPartition, float] = {},
     patience_s: float = PATIENCE_S,
     *,
+    standstills_s: Mapping[TopicPartition, float] = {},
     keeps_losing_members: bool = False,
 ) -> Iterator[Cause]:
     """Yield the likely reasons for a consumer group's lag, starting with the most important one.
 
     `blocked` holds the partitions in which the group is waiting for an open transaction to end.
-    `waits_s` says how long it has stood still in each partition that has lag, and
-    `patience_s` how long that may last between two commits.
+    `standstills_s` says how long it has stood still in each partition that has lag, `waits_s` how
+    much of that a healthy consumer would not have, and `patience_s` how long a commit may take.
     """
     behind = [each for each in group.partitions if is_waiting(each)]
     yield from _of_members(group, behind, keeps_losing_members=keeps_losing_members)
@@ -90,13 +91,26 @@ def lag_causes(
     own = [each for each in behind if each.member_id and each.topic_partition not in blocked]
     if stuck := [each for each in own if waits_s.get(each.topic_partition, 0) >= patience_s]:
         yield _no_progress(group, stuck, min(waits_s[each.topic_partition] for each in stuck))
-    if trend and trend.committed and own and not waiting and _is_working(own, trend, waits_s):
+    longest_s = max((waits_s.get(p.topic_partition, 0) for p in own if p.lag), default=OVERDUE_S)
+    if trend and trend.committed and not waiting and longest_s < OVERDUE_S:
         yield from _speed(group, trend)
-    if omission := group.omission:
+    excused = [
+        each
+        for each in own
+        if standstills_s.get(name := each.topic_partition, 0) >= patience_s > waits_s.get(name, 0)
+    ]
+    if postponed := [each for each in excused if each.lag]:
         yield Cause(
-            "no committed offset",
-            f"{omission} A consumer reads them only if it starts at the earliest offset.",
+            "busy elsewhere",
+            f"The group's offsets in {_names(postponed)} are not moving, while the same consumer "
+            "works through a backlog in other partitions. It is stuck only if they do not move "
+            "afterwards.",
         )
+    if omission := group.omission:
+        text = f"{omission} A consumer reads them only if it starts at the earliest offset."
+        if any(each.lag is None for each in excused):
+            text += " If it does, it may be stuck before its first commit, which is overdue."
+        yield Cause("no committed offset", text)
     if own and len(group.partitions) > 1 and group.total_lag >= _SKEWED_LAG_MIN:
         worst = max(own, key=lambda each: each.lag or 0)
         if (share := (worst.lag or 0) / group.possible_lag) >= _SKEWED_SHARE:
@@ -137,25 +151,6 @@ def _of_members(
         )
 
 
-def _is_working(
-    own: Sequence[PartitionProgress], trend: Trend, waits_s: Mapping[TopicPartition, float]
-) -> bool:
-    """Return whether the members' speed can explain the lag in their partitions.
-
-    If a partition stands still, that is so only while its member has a backlog in another one,
-    because a busy member may work on one partition at a time.
-    """
-    idle, moving = set(), []
-    for each in (each for each in own if each.lag):
-        if waits_s.get(each.topic_partition, 0) >= OVERDUE_S:
-            idle.add(each.member_id)
-        else:
-            moving.append(each)
-    backlog = sum(each.lag or 0 for each in moving if each.member_id in idle)
-    is_busy = backlog > 2 * OVERDUE_S * trend.committed / trend.seconds
-    return not idle or (is_busy and idle <= {each.member_id for each in moving})
-
-
 def verdict(
     group: GroupLag, trend: Trend | None, waits_s: Mapping[TopicPartition, float]
 ) -> tuple[str, str, str]:
@@ -175,17 +170,14 @@ def _no_progress(group: GroupLag, stuck: Sequence[PartitionProgress], seconds: f
     if group.group_type == SHARE:
         other = "The group also stops while its dead-letter topic is unavailable."
     elif all(each.offset is None for each in stuck):
-        other = (
-            "The group has never committed there, which is normal only if it started at the end of "
-            "a quiet log or stores its offsets elsewhere."
-        )
+        other = "The group has never committed there, and may also store its offsets elsewhere."
     else:
         other = "It may also commit rarely."
     return Cause(
         "no progress",
         f"The group's offsets in {_names(stuck)} have not moved for "
-        f"{counted(round(seconds), 'second')}. A consumer may be stuck on a record, be paused, or "
-        f"be busy with other partitions. {other}",
+        f"{counted(round(seconds), 'second')}. A consumer may be stuck on a record or be paused. "
+        f"{other}",
     )
 
 

@@ -3,10 +3,11 @@
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka.operations.group_progress import (
+    MARKER,
     has_progressed,
     has_standalone_consumer,
     keeps_losing_members,
@@ -21,6 +22,8 @@ PATIENCE_S: Final = 12
 """Clients commit every five seconds by default, so a shorter period says nothing about progress."""
 _PATIENCE_MAX_S: Final = 70
 """Kafka Streams commits every 30 seconds by default, and Kafka Connect every 60."""
+_SETTLED_S: Final = 600
+"""A member that is too slow leaves after max.poll.interval.ms, whose default is half of this."""
 _CHANGES_KEPT: Final = 8
 _STANDALONE: Final = "standalone"
 
@@ -36,7 +39,7 @@ class StandaloneWatch:
     """
 
     def __init__(self) -> None:
-        self._changes: deque[tuple[int, int | None]] = deque(maxlen=_CHANGES_KEPT)
+        self._changes: list[tuple[int, int | None]] = []
         self._polled_ms = 0
 
     def poll(self, at_ms: int, group: GroupLag) -> None:
@@ -45,7 +48,7 @@ class StandaloneWatch:
             self._changes.clear()
         self._polled_ms, position = at_ms, standalone_position(group)
         if not self._changes or position != self._changes[-1][1]:
-            self._changes.append((at_ms, position))
+            self._changes = [*self._changes, (at_ms, position)][-_CHANGES_KEPT:]
 
     def is_running(self, at_ms: int) -> bool:
         """Return whether such a consumer has been seen, and its next commit is not overdue."""
@@ -75,6 +78,13 @@ def is_waiting(row: PartitionProgress) -> bool:
     return bool(row.possible_lag if row.member_id else row.lag)
 
 
+class Goal(NamedTuple):
+    """The end that a log had at `at_ms`. A consumer that keeps up soon commits that offset."""
+
+    offset: int
+    at_ms: int
+
+
 @dataclass
 class Stall:
     """A position with lag, which the console first saw as `first` at `since_ms`, and last as `row`.
@@ -82,14 +92,17 @@ class Stall:
     `has_record` says whether a record waits there, rather than only transaction markers and aborted
     records. It is None until the log has been read, and while the reading ends at an open
     transaction, which starts at `open_offset`. `blocked_ms` is when one last blocked the group.
+    `excused_ms` is when a healthy consumer last had another reason not to commit here.
     """
 
     first: PartitionProgress
     row: PartitionProgress
     since_ms: int
+    goal: Goal
     has_record: bool | None = None
     open_offset: int | None = None
     blocked_ms: int = 0
+    excused_ms: int = 0
 
     def continues(self, row: PartitionProgress) -> bool:
         # Whatever follows the markers has only just arrived.
@@ -97,6 +110,11 @@ class Stall:
         # A share group's backlog is read before the log's end, so successive polls would jitter.
         is_same = row.member_id == self.row.member_id and not has_progressed(self.first, row)
         return is_same and not is_outdated
+
+    def falls_short(self, row: PartitionProgress) -> bool:
+        """Return whether the same member has moved on, but has not yet reached the goal."""
+        is_on_the_way = self.row.position < row.position < self.goal.offset - MARKER
+        return is_on_the_way and row.member_id == self.row.member_id
 
 
 class Progress:
@@ -112,6 +130,7 @@ class Progress:
         self._committed: set[TopicPartition] = set()
         self._members: deque[frozenset[str]] = deque(maxlen=_CHANGES_KEPT)
         """The successive members since the group last made progress or had no lag."""
+        self._members_changed_ms = 0
 
     @property
     def keeps_losing_members(self) -> bool:
@@ -133,16 +152,41 @@ class Progress:
             self._learn_patience(moved)
         self._polled_ms = at_ms
         self._consumers, self._committed = consumers, committed
-        before, self.stalls = self.stalls, {}
-        for row in (each for each in group.partitions if is_waiting(each)):
-            old = before.get(row.topic_partition)
-            stall = old if old and old.continues(row) else Stall(row, row, at_ms)
-            stall.row, self.stalls[row.topic_partition] = row, stall
+        self._update_stalls(at_ms, group)
+        self._excuse_stalls(at_ms)
         # A group that has neither members nor offsets has no partitions that could show its lag.
-        if moved or (group.partitions and not any(p.possible_lag for p in group.partitions)):
+        is_done = group.partitions and all(p.possible_lag <= MARKER for p in group.partitions)
+        if moved or is_done or at_ms - self._members_changed_ms > 1000 * _SETTLED_S:
             self._members.clear()
         if not self._members or members != self._members[-1]:
             self._members.append(members)
+            self._members_changed_ms = at_ms
+
+    def _update_stalls(self, at_ms: int, group: GroupLag) -> None:
+        before, self.stalls = self.stalls, {}
+        for row in (each for each in group.partitions if is_waiting(each)):
+            stall = before.get(row.topic_partition)
+            if stall is None or not stall.continues(row):
+                goal = Goal(row.end_offset or 0, at_ms)
+                if stall and stall.falls_short(row):
+                    goal = stall.goal
+                stall = Stall(row, row, at_ms, goal)
+            stall.row, self.stalls[row.topic_partition] = row, stall
+
+    def _excuse_stalls(self, at_ms: int) -> None:
+        """Find the stalls that healthy consumers also have.
+
+        A member may work through the backlog of one partition before it turns to the next. One that
+        started at the end of a log has nothing to commit until the log grows.
+        """
+        busy_ms: dict[str | None, int] = {}
+        for each in self.stalls.values():
+            if each.goal.at_ms < min(each.since_ms, at_ms - 1000 * OVERDUE_S):
+                busy_ms[each.row.member_id] = max(each.since_ms, busy_ms.get(each.row.member_id, 0))
+        for each in self.stalls.values():
+            if each.row.lag is None and each.row.end_offset == each.first.end_offset:
+                each.excused_ms = at_ms
+            each.excused_ms = max(each.excused_ms, busy_ms.get(each.row.member_id, 0))
 
     def _learn_patience(self, moved: Iterable[Stall]) -> None:
         waits_s = self.waits_s(self._polled_ms)
@@ -158,11 +202,18 @@ class Progress:
             if at_ms - stall.since_ms >= 1000 * OVERDUE_S:
                 self.since_ms = at_ms
 
-    def waits_s(self, at_ms: int) -> dict[TopicPartition, float]:
+    def standstills_s(self, at_ms: int) -> dict[TopicPartition, float]:
         """Return how long the group has stood still in each partition where it could have read."""
         return {
             name: (at_ms - max(each.since_ms, each.blocked_ms)) / 1000
             for name, each in self.stalls.items()
+        }
+
+    def waits_s(self, at_ms: int) -> dict[TopicPartition, float]:
+        """Return the part of each standstill that has passed since the group's last excuse."""
+        return {
+            name: min(seconds, (at_ms - self.stalls[name].excused_ms) / 1000)
+            for name, seconds in self.standstills_s(at_ms).items()
         }
 
     def without_markers(self, group: GroupLag) -> GroupLag:

@@ -37,7 +37,8 @@ _CALL_TIMEOUT_MS: Final = 15_000
 _PARTITIONS_A_SECOND: Final = 1500
 _GAPS_SHOWN: Final = 3
 _SUBJECTS_KEPT: Final = 32
-_WATCHES_KEPT: Final = 1000
+_WATCHES_KEPT: Final = 20_000
+"""A sorted list polls every group in turn, so with more groups than this no watch would survive."""
 _READS_AT_ONCE: Final = 2
 
 

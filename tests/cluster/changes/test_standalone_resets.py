@@ -24,6 +24,12 @@ def test_the_command_is_silent_about_new_groups_queues_and_former_members(tools,
         assert tools.run(f"groups reset-offsets {group} --topic t --to-latest --execute").err == ""
 
 
+def test_the_command_is_silent_while_a_script_prepares_a_new_group(tools):
+    for partitions in ("t:0", "t:1", "t"):
+        line = f"groups reset-offsets new --topic {partitions} --to-earliest --execute"
+        assert tools.run(line).err == ""
+
+
 def test_the_console_refuses_a_preview_that_a_commit_has_outdated(tools):
     with tools.console() as running:
         console = ConsoleClient(running.url)

@@ -4,6 +4,7 @@ import pytest
 
 from minikafka.console.views.lag_causes import Trend, lag_causes, trend_of, verdict
 from minikafka.console.watching.progress import Progress, StandaloneWatch
+from minikafka.console.watching.session import History
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
@@ -67,8 +68,11 @@ def causes_by_second(state_at, seconds: int, blocked_at=lambda _: ()) -> list[di
         commits.append((at_ms, sum(each.offset or 0 for each in now.partitions)))
         lags.append((at_ms, now.total_lag))
         trend, waits_s = trend_of(commits, lags, progress.since_ms), progress.waits_s(at_ms)
-        unstable = {"keeps_losing_members": progress.keeps_losing_members}
-        causes = dict(lag_causes(now, trend, blocked, waits_s, progress.patience_s, **unstable))
+        history = {
+            "standstills_s": progress.standstills_s(at_ms),
+            "keeps_losing_members": progress.keeps_losing_members,
+        }
+        causes = dict(lag_causes(now, trend, blocked, waits_s, progress.patience_s, **history))
         pages.append(causes or dict([verdict(now, trend, waits_s)[1:]]))
     return pages
 
@@ -93,9 +97,21 @@ def test_a_busy_member_does_not_hide_a_stuck_one():
     assert titles == ["measuring"] * 12 + ["no progress"] * 8
 
 
-def test_a_member_that_works_through_one_partition_first_still_has_a_speed():
-    titles = titles_by_second(lambda s: at((1 + 9 * s, 900), (1, 900)), 20)
-    assert titles[-1] == "no progress + catching up"
+@pytest.mark.parametrize("every_s", [1, 5])
+def test_a_member_that_works_through_one_partition_first_is_not_stuck(every_s):
+    def state_at(second: int) -> GroupLag:
+        done = 9 * (second // every_s * every_s)
+        return at(*((1 + min(max(0, done - before), 900), 901) for before in (0, 900)))
+
+    pages = causes_by_second(state_at, 210)
+    assert not any("no progress" in each for each in pages)
+    assert [*pages[20]] == ["catching up", "busy elsewhere"]
+    assert "offsets in t-1 are not moving" in pages[20]["busy elsewhere"]
+
+
+def test_a_member_that_does_not_turn_to_its_next_partition_is_stuck():
+    titles = titles_by_second(lambda s: at((1 + 9 * min(s, 100), 901), (1, 50)), 120)
+    assert [each.startswith("no progress") for each in titles] == [False] * 111 + [True] * 9
 
 
 def test_a_member_that_is_stuck_in_some_partitions_is_not_too_slow():
@@ -109,8 +125,15 @@ def test_a_member_that_is_stuck_in_some_partitions_is_not_too_slow():
 
 
 def test_a_consumer_that_hangs_before_its_first_commit_makes_no_progress():
-    titles = titles_by_second(lambda _: at((None, 900)), 14)
-    assert titles == ["no committed offset"] * 12 + ["no progress + no committed offset"] * 2
+    titles = titles_by_second(lambda s: at((None, 900 + max(0, s - 30))), 44)
+    assert titles == ["no committed offset"] * 42 + ["no progress + no committed offset"] * 2
+
+
+def test_a_consumer_without_a_commit_in_a_quiet_log_may_have_started_at_its_end():
+    pages = causes_by_second(lambda s: at((1 + s, 1 + s), (None, 900)), 90)
+    assert {title for each in pages for title in each} == {"no committed offset"}
+    hints = ["may be stuck" in each["no committed offset"] for each in pages]
+    assert hints == [False] * 12 + [True] * 78
 
 
 @pytest.mark.parametrize(("every_s", "until_s"), [(1, 12), (5, 12), (30, 60), (60, 70)])
@@ -155,6 +178,27 @@ def test_members_that_keep_rejoining_are_reported_unless_they_commit(step, title
     pages = causes_by_second(lambda s: at((1 + step * s, 900), members=members[s]), 5)
     assert [[*each] for each in pages[2::2]] == [["measuring"], [title]]
     assert all("max.poll.interval.ms" in each["no members"] for each in pages[1::2])
+
+
+def test_restarts_behind_a_transaction_marker_are_not_held_against_the_next_record():
+    members = ["a", "", "b", "", "c", "c"]
+    titles = titles_by_second(lambda s: at((1, 2 if s < 5 else 9), members=members[s]), 6)
+    assert titles[4:] == ["measuring"] * 2
+
+
+def test_a_group_whose_members_have_settled_is_no_longer_rebalancing():
+    members = ["a", "", "b", "", "c"]
+    titles = titles_by_second(lambda s: at((1, 900), members=members[min(s, 4)]), 610)
+    assert (titles[600], titles[-1]) == ("rebalancing + no progress", "no progress")
+
+
+def test_watches_survive_a_list_of_thousands_of_groups():
+    history = History()
+    for second in range(3):
+        state = at((1 + second, 900), members="")
+        for name in map(str, range(10_000)):
+            history.standalone(name).poll(1000 * second, state)
+    assert history.standalone("0").is_running(3000)
 
 
 def test_the_wait_for_transactions_says_nothing_about_the_consumer():

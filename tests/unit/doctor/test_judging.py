@@ -75,6 +75,11 @@ def test_single_member_restart_is_not_reported_as_rebalancing() -> None:
     assert judged(*[sample("a", 10, state="PreparingRebalance")] * 2) == (["rebalancing"], [])
 
 
+def test_a_member_that_keeps_leaving_before_its_first_commit_is_reported() -> None:
+    gone = sample(None, 10)._replace(partitions=[])
+    assert judged(sample("a", 10), gone, sample("b", 10), gone) == (["rebalancing"], [])
+
+
 def test_a_group_whose_offsets_keep_advancing_needs_no_members() -> None:
     idle = [sample(None, 10)] * 5
     assert not is_worth_watching(idle)
