@@ -93,7 +93,10 @@ def _quorum(quorum: QuorumDescription) -> Json:
 
 
 async def rates(session: Session, _: Arguments) -> Json:
-    """Return the history of the cluster's record and byte rates, and the size of each broker."""
+    """Return the history of the cluster's record and byte rates, and the size of each broker.
+
+    Rates come from the growth of offsets and log sizes. Kafka's protocol reports no read rates.
+    """
     sizes = await session.cache.get(sizes_query(session))
     return {
         "records": list(session.history.records.series.points),
