@@ -10,8 +10,7 @@ whose directory an unclean election has cleared.
 UNASSIGNED = UUID(int=1)
 """The directory id of a replica whose broker has not yet reported which directory holds it.
 
-A broker of 0.13.0 reports a lost log with this id, so the controller stores such a report as
-`LOST`. Before 0.4.0, it stored the id itself (docs/design/old-formats.md#metadata).
+Before 0.4.0, a lost log was stored with this id too (docs/design/old-formats.md#metadata).
 """
 LOST = UUID(int=2)
 """The directory id of a replica whose log is in none of its broker's directories."""

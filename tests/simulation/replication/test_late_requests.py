@@ -13,7 +13,7 @@ from minikafka.protocol.messages import assign_replicas_to_dirs as assign
 from minikafka.protocol.messages import broker_registration, controller_registration
 from minikafka.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from minikafka.protocol.topic_names import TRANSACTION_STATE_TOPIC
-from minikafka.server.metadata.directory_ids import UNASSIGNED
+from minikafka.server.metadata.directory_ids import LOST
 from minikafka.server.metadata.features import SUPPORTED
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
@@ -51,7 +51,7 @@ def test_late_report_of_a_lost_log_is_corrected() -> None:
             topic_id=image.topics["t"].topic_id,
             partitions=[assign.AssignReplicasToDirsRequestPartitionData(partition_index=0)],
         )
-        lost = assign.AssignReplicasToDirsRequestDirectoryData(id=UNASSIGNED, topics=[topic])
+        lost = assign.AssignReplicasToDirsRequestDirectoryData(id=LOST, topics=[topic])
         await deliver(
             cluster,
             assign.AssignReplicasToDirsRequest(

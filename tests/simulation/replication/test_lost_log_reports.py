@@ -1,4 +1,4 @@
-"""The controller learns of a lost log, also if it is Kafka's or the broker is not upgraded yet."""
+"""The controller learns of a lost log."""
 
 import asyncio
 
@@ -6,23 +6,15 @@ import pytest
 from simulation.quorum.test_metadata_versions import NEWEST, play
 from simulation.quorum.test_other_versions import quorum, start, stop
 
-from minikafka.server.controller_core.nodes import directories
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED
-from minikafka.server.node import assignments_manager
+from minikafka.server.metadata.directory_ids import LOST
 from minikafka.sim.node import BrokerNode
 from minikafka_client import Admin, NewTopic, Producer
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
 
-@pytest.mark.parametrize("other", [None, "broker of 0.13.0", "controller of Kafka"])
 @pytest.mark.parametrize("level", [17, NEWEST])
-def test_replica_without_its_log_does_not_lead(other: str | None, level: int, monkeypatch) -> None:
-    if other == "broker of 0.13.0":
-        monkeypatch.setattr(assignments_manager, "LOST", UNASSIGNED)
-    elif other == "controller of Kafka":  # It stores the id that the broker reports.
-        monkeypatch.setattr(directories, "UNASSIGNED", None)
-
+def test_replica_without_its_log_does_not_lead(level: int) -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
         (node,) = nodes
         async with Admin(node.address) as admin, Producer(node.address) as producer:

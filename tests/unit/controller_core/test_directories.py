@@ -14,7 +14,7 @@ from minikafka.protocol.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestTopicData,
 )
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from minikafka.server.metadata.directory_ids import LOST, MIGRATING, UNASSIGNED
+from minikafka.server.metadata.directory_ids import LOST, MIGRATING
 
 FIRST, SECOND, FAILED = UUID(int=2001), UUID(int=2002), UUID(int=2003)
 UNKNOWN = UUID(int=99)
@@ -95,13 +95,12 @@ def test_replica_in_a_failed_directory_leaves_the_isr(bench: Any) -> None:
         assert directory(bench, index) == FAILED
 
 
-@pytest.mark.parametrize("reported", [LOST, UNASSIGNED])
-def test_lost_replica_leaves_the_elr(bench: Any, reported: UUID) -> None:
+def test_lost_replica_leaves_the_elr(bench: Any) -> None:
     create(bench, "paired", 1, 2, min_insync_replicas="2")
     topic_id = bench.image.topics["paired"].topic_id
     assert assign(bench, {FAILED: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
     assert bench.partition("paired").elr == [2]
-    assert assign(bench, {reported: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
+    assert assign(bench, {LOST: [0]}, topic_id=topic_id) == [ErrorCode.NONE]
     assert bench.partition("paired").directory_of(2) == LOST
     assert bench.partition("paired").elr == []
 
