@@ -43,6 +43,11 @@ async def set_up(bootstrap: str) -> dict[str, tuple[str, str]]:
     return {each.subjects[0]: (each.problem, each.remedy) for each in report.findings}
 
 
+async def name_an_invalid_topic(bootstrap: str) -> None:
+    async with Admin(bootstrap) as admin:
+        await admin.alter_configs(ResourceType.GROUP, "of dlq.a b", {NAME: "dlq.a b"})
+
+
 async def lower_the_feature(bootstrap: str) -> str:
     async with Admin(bootstrap) as admin:
         for name in ("dead", "dlq.a b"):
@@ -58,6 +63,9 @@ def follow(remedy: str, bootstrap: str) -> None:
 
 
 def test_each_mistake_is_reported_with_a_remedy_that_works(tmp_path: Path) -> None:
+    # Only a node that emulates Kafka stores an invalid name.
+    with RunningBroker(tmp_path, {"minikafka.emulate.kafka": "true"}) as broker:
+        asyncio.run(name_an_invalid_topic(broker.bootstrap))
     with RunningBroker(tmp_path, {}) as broker:
         found = asyncio.run(set_up(broker.bootstrap))
         assert found.keys() == REASONS.keys()

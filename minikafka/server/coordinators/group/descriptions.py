@@ -35,8 +35,10 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
             reason = "is not a classic group" if known else "not found"
             described.error_message = f"Group {group_id} {reason}."
         return described
-    # The protocol and the members' metadata can still change until the group is stable.
-    protocol = group.protocol if group.state is GroupState.STABLE else None
+    # Until the group is stable, the protocol and the members' metadata can still change, and the
+    # members may have revoked their assignments.
+    is_stable = group.state is GroupState.STABLE
+    protocol = group.protocol if is_stable else None
     return DescribedGroup(
         group_id=group_id,
         group_state=group.state.value,
@@ -49,7 +51,7 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
                 client_id=member.client_id,
                 client_host=member.client_host,
                 member_metadata=member.metadata(protocol),
-                member_assignment=member.assignment,
+                member_assignment=member.assignment if is_stable else b"",
             )
             for member in group.members.values()
         ],

@@ -148,11 +148,12 @@ async def test_a_copy_has_the_records_headers_unless_only_they_do_not_fit(queue,
     assert parse_dead_letter(failed_again).origin.topic == "earlier"
 
 
-@pytest.mark.parametrize(("topic", "remedy"), [("dead", "begins with 'dlq.'"), ("dlq.x", ENABLE)])
+@pytest.mark.parametrize(
+    ("topic", "remedy"),
+    [("dead", "begins with 'dlq.'"), ("dlq.x", ENABLE), ("dlq.a b", "another name")],
+)
 @queue_scenario(simulated="1")
-async def test_naming_a_topic_without_the_prefix_or_the_opt_in_is_refused(
-    queue, world, topic, remedy
-):
+async def test_naming_an_unusable_topic_is_refused(queue, world, topic, remedy):
     await queue.create()
     await world.admin.create_topic(NewTopic("dlq.x"))
     with pytest.raises(BrokerError, match=remedy) as caught:

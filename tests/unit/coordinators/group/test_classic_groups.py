@@ -15,7 +15,7 @@ from minikafka.protocol.messages.consumer_protocol_subscription import ConsumerP
 from minikafka.protocol.messages.heartbeat import HeartbeatRequest
 from minikafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from minikafka.protocol.messages.leave_group import LeaveGroupRequest
-from minikafka.protocol.messages.sync_group import SyncGroupRequest
+from minikafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from minikafka.server.coordinators.group import descriptions
 from minikafka.server.coordinators.group.classic import joining, membership, syncing
 from minikafka.server.coordinators.group.classic.group import ClassicGroup
@@ -300,6 +300,22 @@ def test_leader_that_sends_no_assignment_is_removed(group: Group) -> None:
     waiting = group.sync(follower, 2)
     group.wait_beating(REBALANCE_MS, 2, leader)
     assert (waiting.code, group.shown[1]) == (REBALANCE, [follower])
+
+
+def test_assignments_are_described_only_for_a_stable_group(group: Group) -> None:
+    def assignments() -> list[bytes]:
+        members = descriptions.describe(group.shard.state, "g", 5).members
+        return [member.member_assignment for member in members]
+
+    leader = group.join().response.member_id
+    group.sync(
+        leader, 1, assignments=[SyncGroupRequestAssignment(member_id=leader, assignment=b"all")]
+    )
+    assert assignments() == [b"all"]
+    group.join()
+    assert (group.shown[0], assignments()) == ("PreparingRebalance", [b"", b""])
+    group.join(leader)
+    assert (group.shown[0], assignments()) == ("CompletingRebalance", [b"", b""])
 
 
 def test_protocol_is_described_only_for_a_stable_group(group: Group) -> None:

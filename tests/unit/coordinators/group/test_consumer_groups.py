@@ -372,6 +372,15 @@ def test_static_member_keeps_its_partitions_across_a_restart(bench: Any) -> None
     assert pod.beat(member_epoch=epoch) is ErrorCode.FENCED_INSTANCE_ID
 
 
+def test_static_member_that_returns_without_a_rack_has_none(bench: Any) -> None:
+    pod = ConsumerMember(bench, "p", instance_id="i", rack_id="r1")
+    settle(pod)
+    assert [each.rack_id for each in bench.describe().members] == ["r1"]
+    pod.beat(member_epoch=-2)
+    ConsumerMember(bench, "q", instance_id="i").beat()
+    assert [each.rack_id for each in bench.describe().members] == [None]
+
+
 def test_static_member_that_does_not_return_is_removed(bench: Any) -> None:
     """The session timeout counts from the last heartbeat before the member left temporarily."""
     pod, other = ConsumerMember(bench, "p", instance_id="i"), ConsumerMember(bench, "o")

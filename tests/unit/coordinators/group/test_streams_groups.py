@@ -204,6 +204,27 @@ def test_a_refused_join_leaves_no_group(bench: Bench, code: int, fields: dict[st
     assert not bench.log
 
 
+def test_order_of_the_joined_topics_is_no_topology_update(bench: Bench) -> None:
+    def join(member_id: str, *joins: list[int]) -> Any:
+        joined = subtopology("0", "t u v w")
+        joined.copartition_groups = [CopartitionGroup(source_topics=each) for each in joins]
+        return Thread(bench, member_id, joined).beat()
+
+    join("a", [1, 0], [2, 3])
+    assert join("b", [3, 2], [0, 1]).error_code == 0
+    assert join("c", [0, 2], [1, 3]) == ErrorCode.INVALID_REQUEST
+
+
+def test_tasks_are_described_under_their_owner_until_revoked(bench: Bench) -> None:
+    a = Thread(bench, "a")
+    a.beat()
+    Thread(bench, "b").beat()
+    for held_count in (4, 2):
+        a.beat()
+        (member,) = (each for each in described(bench).members if each.member_id == "a")
+        assert (len(a.active), len(member.assignment.active_tasks[0].partitions)) == (2, held_count)
+
+
 def test_topology_updates_are_rejected(bench: Bench) -> None:
     both = [subtopology("0", "t"), subtopology("1", "u")]
     Thread(bench, "a").beat(topology=Topology(epoch=1, subtopologies=both))

@@ -45,6 +45,15 @@ def test_successor_gets_the_tasks_at_once(
     assert a.beat(member_epoch=epoch, instance_id="a") == ErrorCode.FENCED_INSTANCE_ID
 
 
+def test_successor_without_a_rack_has_none(bench: Bench) -> None:
+    a = Thread(bench, "a", instance_id="a", rack_id="r1")
+    settle(a)
+    assert [each.rack_id for each in described(bench).members] == ["r1"]
+    a.beat(member_epoch=-2, instance_id="a")
+    Thread(bench, "a2", instance_id="a").beat()
+    assert [each.rack_id for each in described(bench).members] == [None]
+
+
 def test_instance_id_errors(bench: Bench, pair: tuple[Thread, Thread]) -> None:
     _, b = pair
     assert Thread(bench, "b2", instance_id="b").beat() == ErrorCode.UNRELEASED_INSTANCE_ID
