@@ -2,7 +2,8 @@
 
 The goals and their order are those of the controller's placement of new partitions: different
 racks, even load, and varied followers, so that many brokers share the load of a failed one. The
-algorithm is deterministic and performs no I/O. The controller's own places only new partitions.
+planner needs an algorithm of its own, because the controller's cannot start from existing replicas.
+It is deterministic and performs no I/O.
 
 The planner counts replicas and ignores their sizes, so a plan does not change while producers
 write. It is greedy: with racks of unequal size it may copy more than necessary, and with topics of

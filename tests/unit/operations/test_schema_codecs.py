@@ -168,6 +168,27 @@ def test_avro_applies_the_precision_that_a_type_declares(kind, given, stored):
     assert encode(codec, json.dumps({"f": given})) == encode(codec, json.dumps({"f": stored}))
 
 
+TIMES = [logical("int", "time-millis"), logical("long", "time-micros")]
+MOMENTS = [logical("long", "timestamp-millis"), "string"]
+
+
+@pytest.mark.parametrize(
+    ("union", "given", "branch"),
+    [
+        (TIMES, "03:04:05.001", 0),
+        (TIMES, "03:04:05.001001", 1),
+        (MOMENTS, "2026-01-02T03:04:05.001+01:00", 0),
+        (MOMENTS, "2026-01-02T03:04:05.001001Z", 1),
+        ([logical("long", "local-timestamp-micros"), "string"], "2026-01-02T03:04", 0),
+        ([logical("long", "local-timestamp-micros"), "string"], "2026-01-02T03:04+01:00", 1),
+        ([TIMES[0], "string"], "03:04+01:00", 1),
+        (["null", TIMES[0]], "03:04:05.001001+01:00", 1),
+    ],
+)
+def test_a_union_prefers_the_branch_that_keeps_a_whole_time(union, given, branch):
+    assert encode(avro(union), json.dumps({"f": given}))[0] == 2 * branch  # Zigzag encoding.
+
+
 async def test_protobuf_uses_names_imports_and_the_chosen_message():
     async with standing_in() as (registry, client):
         add_shop_schema(registry, "t-value")
