@@ -86,10 +86,12 @@ async def list_from_coordinators[T](
     failed = {gap.subject for gap in survey.gaps}
     for number, leader in unlisted.items():
         if f"broker {leader}" not in failed:
+            missing = f"the {item_name} stored in this partition are missing"
             survey.record_gap(
                 partition_name(TopicPartition(topic, number)),
-                f"{'no leader' if leader < 0 else 'its leader is changing'}, so the {item_name} "
-                "stored in this partition are missing",
+                f"no leader, so {missing}"
+                if leader < 0
+                else f"its leader is changing, so {missing}; try again in a moment",
             )
     return [each for of_broker in listed.values() for each in of_broker]
 

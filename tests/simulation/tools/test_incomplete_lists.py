@@ -190,7 +190,8 @@ async def move_to_uninformed_broker(world, topic):
 async def test_transaction_is_undecided_while_its_coordinator_moves(world, capsys):
     async with old_transaction(world, [2, 3]):
         await move_to_uninformed_broker(world, STATE_TOPIC)
-        await assert_undecided(world, capsys, "its leader is changing")
+        missing = "the transactions stored in this partition are missing"
+        await assert_undecided(world, capsys, f"its leader is changing, so {missing}; try again")
         world.network.heal(world.nodes[0].host, world.nodes[3].host)
         await asyncio.sleep(8)
         await assert_running(world, capsys)

@@ -16,6 +16,7 @@ from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.document import configuration_document
 from minikafka.server.settings.keys.accepted import accepted_settings
 from minikafka.server.settings.keys.sasl import JWT_RETRIEVER, system_properties
 from minikafka.server.settings.topic import TopicSettings
@@ -110,6 +111,11 @@ def test_every_ignored_setting_is_classified() -> None:
     harmless = {key for key in ignored if any(fnmatch(key, each) for each in patterns)}
     assert ignored - harmless == ALWAYS_REFUSED | REFUSED_IF_USED
     assert [each for each in patterns if not any(fnmatch(key, each) for key in ignored)] == []
+
+
+def test_the_manual_lists_no_refused_setting_as_one_without_an_effect() -> None:
+    page = configuration_document()
+    assert {key for key in ALWAYS_REFUSED | REFUSED_IF_USED if f"| `{key}` |" not in page} == set()
 
 
 @pytest.mark.parametrize("key", sorted(ALWAYS_REFUSED))

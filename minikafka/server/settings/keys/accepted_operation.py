@@ -42,7 +42,8 @@ metrics.sample.window.ms: long = 30000, 1..
 telemetry.max.bytes: int = 1048576, 1..
     The size limit for the metrics that a client pushes in one request (KIP-714).
 client.quota.callback.class: class = null
-    A Java class that computes client quotas. minikafka cannot load Java classes.
+    A Java class that computes client quotas. The node fails at startup if this is set, because
+    minikafka cannot load Java classes.
 follower.fetch.last.tiered.offset.enable: boolean = false, cluster-wide
     Whether an empty follower starts replicating after the last offset in tiered storage.
 log.remote.copy.lag.bytes: long = -1, -1.., cluster-wide

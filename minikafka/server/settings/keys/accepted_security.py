@@ -90,7 +90,8 @@ ssl.keystore.type: string = JKS, per-broker
     The format of the key store. minikafka detects the format from the file's content, and rejects
     types that need another Java provider, such as PKCS11.
 ssl.protocol: string = TLSv1.3, per-broker
-    The type of Java's TLS context. minikafka offers the versions in ssl.enabled.protocols.
+    The type of Java's TLS context. A TLS listener accepts only Java's SSL and TLS types, and offers
+    the versions in ssl.enabled.protocols.
 ssl.provider: string = null, per-broker
     The name of Java's TLS provider. A TLS listener accepts only Java's default, SunJSSE.
 ssl.secure.random.implementation: string = null, per-broker
