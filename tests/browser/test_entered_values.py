@@ -47,6 +47,15 @@ def test_refusal_goes_when_its_value_is_corrected(page, url):
     expect(dialog.get_by_role("alert")).to_have_count(0)
 
 
+def test_preview_still_warns_after_a_change_with_an_unknown_outcome(page, url):
+    dialog = change_config(page, url, "unanswered", "retention.ms")
+    page.route("**/api/topic/configure", lambda route: route.abort())
+    click(dialog, "Change")
+    expect(dialog.get_by_role("alert")).to_contain_text("may still take effect")
+    dialog.get_by_role("textbox").fill("1000")
+    expect(dialog.locator(".notice.warn")).to_contain_text("can be deleted within minutes")
+
+
 def test_preview_warns_of_a_minimum_above_the_replicas(page, url):
     dialog = change_config(page, url, "single", "min.insync.replicas")
     expect(dialog.locator(".notice.info")).to_contain_text("from 1 to 1")

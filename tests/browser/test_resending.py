@@ -1,6 +1,7 @@
 """Tests that the console resends and exports only what the user has seen and allowed."""
 
 import pytest
+from browser.test_dialogs import hold
 from browser.test_writes import Topics, edit, submit
 from long_runs.console.chromium import click
 from long_runs.console.samples import dead_letter_headers
@@ -52,8 +53,9 @@ def test_every_resend_to_a_compacted_topic_must_be_allowed(page, url, topics, wa
         click(page, "Resend all" if way == "all" else "Resend selected")
         page.get_by_label("Target topic").fill(name if way == "target" else "")
         click(page, "Preview the resend")
-        expect(dialog.get_by_role("status")).to_contain_text(f"{name} is compacted")
         action = "Resend"
+    expect(dialog.locator(".notice.warn")).to_contain_text(f"{name} is compacted")
+    expect(page.get_by_label(ALLOW)).not_to_be_checked()
     click(page, action)
     expect(dialog.get_by_role("alert")).to_contain_text(f"{name} is compacted")
     expect(dialog.get_by_role("alert")).to_contain_text(f"choose “{ALLOW}”")
@@ -63,6 +65,28 @@ def test_every_resend_to_a_compacted_topic_must_be_allowed(page, url, topics, wa
     with page.expect_response("**/resend"):
         click(page, action)
     assert values(topics, name) == ["old", "new", "old"]
+
+
+def test_guard_follows_the_entered_target(page, url, topics):
+    for name in ("stock", "stock.copy"):
+        topics.create(name, configs="cleanup.policy=compact")
+    topics.send("stock", {"key": b"c1", "value": b"v"})
+    edit(page, url, "stock")
+    expect(page.get_by_label(ALLOW)).to_be_visible()
+    page.get_by_label("Target topic").fill("stock.copy")
+    expect(page.get_by_role("dialog")).not_to_contain_text("is compacted")
+    click(page, "Send")
+    expect(page.get_by_role("alert")).to_contain_text("stock.copy is compacted")
+    page.get_by_label(ALLOW).check()
+    submit(page, "Send")
+    assert values(topics, "stock.copy") == ["v"]
+
+
+def test_missing_origin_is_not_called_compacted(topics):
+    topics.create("gone.dead")
+    topics.send("gone.dead", *letters("gone", 1))
+    draft = topics.console.get("record/draft", name="gone.dead", partition=0, offset=0)
+    assert (draft["topic"], draft["compactionWarning"]) == ("gone", "")
 
 
 def test_target_topic_is_trimmed(page, url, topics):
@@ -97,6 +121,22 @@ def test_deleted_dead_letters_leave_the_selection(page, url, topics):
     click(page.get_by_role("dialog", name="Resend 2 dead letters?"), "Cancel")
     click(page, "Clear selection")
     expect(page.get_by_role("button", name="Resend selected")).to_be_disabled()
+
+
+def test_tick_survives_the_list_that_was_loading(page, url, topics):
+    topics.create("bills.dead")
+    topics.send("bills.dead", *letters("bills", 1), *letters("other", 1))
+    page.goto(f"{url}#/dead-letters?name=bills.dead")
+    expect(page.get_by_text("2 dead letters")).to_be_visible()
+    release = hold(page, "dead-letters")
+    page.get_by_label("Original topic").fill("bills")
+    page.keyboard.press("Enter")
+    page.wait_for_url("**origin=bills*")
+    for place in ("0:0", "0:1"):
+        tick(page, place)
+    release()
+    expect(page.get_by_label("Select 0:1")).to_have_count(0)
+    expect(page.get_by_text("1 selected")).to_be_visible()
 
 
 def test_selection_does_not_pass_to_a_recreated_topic(page, url, topics):

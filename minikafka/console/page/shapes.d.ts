@@ -188,6 +188,7 @@ type Draft = {
   note: string;
   /** Whether the content was read from the original of a dead letter that a broker wrote. */
   isRestored: boolean;
+  compactionWarning: string;
 };
 type SchemaChoice = { label: string; messages: string[]; example: string | null };
 

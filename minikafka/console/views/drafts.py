@@ -10,6 +10,7 @@ from minikafka.console.views.dead_letters import as_resent
 from minikafka.console.views.records import decoder_for, named_entry
 from minikafka.console.views.writing import chosen_codec
 from minikafka.console.watching.session import Session
+from minikafka.operations.dead_letters.compaction import guard_compacted
 from minikafka.operations.schema_codecs import Codec
 from minikafka.operations.schema_codecs.documents import PARTS, Document, Part
 from minikafka.operations.selecting.decoding import Decoder
@@ -23,14 +24,18 @@ async def draft(session: Session, arguments: Arguments) -> Json:
     """Return a record's key, value and headers for the console's edit form, in the format that the
     route `record/resend` accepts.
 
-    The key, the value or the list of headers is null if it is too large to be edited.
+    The key, the value or the list of headers is null if it is too large to be edited. The field
+    `compactionWarning` says why a resend to the proposed topic would need `allowCompacted`.
     """
     source = await as_resent(session, await named_entry(session, arguments))
     record, decoder = source.record, decoder_for(session, arguments, source.topic)
     await decoder.prepare([record])
     parts: Json = {part: _part(decoder, record, part) for part in PARTS}
     about = {"topic": source.topic, "note": source.note, "isRestored": source.is_restored}
-    return parts | about | {"headers": _headers(record)}
+    # A dead letter's topic may be gone. The guard would then say that it may be compacted.
+    targets = {source.topic} & (await session.topology()).topics.keys()
+    warning = await guard_compacted(await session.survey(), targets, is_allowed=True)
+    return parts | about | {"headers": _headers(record), "compactionWarning": warning}
 
 
 async def schema(session: Session, arguments: Arguments) -> Json:

@@ -83,6 +83,7 @@ export async function editRecord(record, kind) {
         notice("warn", "This record's transaction is not committed, but consumers see the copy."),
       h("p.muted", null, "This appends a new record. What you leave unchanged is copied exactly."),
     ],
+    compaction: ({ to = draft.topic }) => to.trim() === draft.topic && draft.compactionWarning,
     send: (content, { to, toPartition }) =>
       post("record/resend", { ...source, to, toPartition, ...content }),
   });
@@ -96,9 +97,10 @@ export async function editRecord(record, kind) {
  * @param {(PartEditor | HeadersEditor)[]} form.editors
  * @param {Child} [form.above]
  * @param {Child} form.below
+ * @param {(values: Query) => string | false} [form.compaction] warns of a compacted target
  * @param {(content: object, values: Query) => Promise<Written>} form.send
  */
-function openRecordForm(name, { title, action, editors, above, below, send }) {
+function openRecordForm(name, { title, action, editors, above, below, compaction, send }) {
   const parts = editors.filter((each) => each instanceof PartEditor);
   const redraw = openForm({
     title,
@@ -108,13 +110,15 @@ function openRecordForm(name, { title, action, editors, above, below, send }) {
       const lacking = parts.filter((each) => each.lacksSchema).map((each) => each.part);
       const warning = `The topic has a schema for its ${lacking.join(" and ")}, which this record does not use.`;
       const problem = parts.find((each) => each.problem)?.problem;
+      const risk = compaction?.(values);
       return [
         above,
         editors.map((each) => each.draw(draw)),
         below,
         problem && notice("warn", "The schema could not be looked up. ", problem),
         lacking.length > 0 && notice("warn", warning),
-        overrideBoxes({ skipSchemaCheck: lacking.length }, values, failure),
+        risk && notice("warn", `${risk}.`),
+        overrideBoxes({ skipSchemaCheck: lacking.length, allowCompacted: risk }, values, failure),
       ];
     },
     submit: (values) => {

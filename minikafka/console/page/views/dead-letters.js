@@ -26,7 +26,7 @@ let ticked = { key: "", topicId: "", places: /** @type {Set<string>} */ (new Set
 export function deadLettersView(query) {
   const key = `dead-letters${encode(query)}`;
   const listKey = encode({ ...query, cursor: null });
-  if (ticked.key !== listKey) ticked = { key: listKey, topicId: "", places: new Set() };
+  if (ticked.key !== listKey) ticked = { ...ticked, key: listKey, places: new Set() };
   // The previous list stays while the next one loads, because a click on its buttons may have begun.
   const subject = `dead-letters ${query.name}`;
   /** @type {import("../core/live.js").Live<DeadLetterPage>} */
