@@ -14,6 +14,7 @@ _YEAR_10000_MS: Final = 253_402_300_800_000
 _YEAR_1980_MS: Final = 315_532_800_000
 _FOURTEEN_DIGITS: Final = 10**13
 _TIMESTAMP: Final = re.compile(r"([0-9]{9,})(?:\.([0-9]+))?")
+_DATE_WITH_OFFSET: Final = re.compile(r"[0-9]{4}-?[0-9]{2}-?[0-9]{2}[+-]")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NAIVE_EPOCH: Final = datetime(1970, 1, 1)
 _MILLISECOND: Final = timedelta(milliseconds=1)
@@ -109,7 +110,7 @@ def _iso_ms(text: str) -> int:
     """Parse an ISO 8601 date or time, which is in UTC unless it has an offset, or raise
     ValueError.
     """
-    if text[10:11] in ("+", "-"):  # Python would take a date's offset for its time of day.
+    if _DATE_WITH_OFFSET.match(text):  # Python would take the offset for the time of day.
         raise ValueError("an offset needs a time of day")
     time = datetime.fromisoformat(text)
     return (time - (_NAIVE_EPOCH if time.tzinfo is None else _EPOCH)) // _MILLISECOND

@@ -117,13 +117,16 @@ def test_a_csv_file_keeps_its_keys_times_and_numbers(offline_reader, text, optio
         (";2026-03-02 10:00;19,5", GERMAN, "19.5"),
         ("#7;2026-03-02 10:00;", GERMAN, "#7"),
         ("007;;19,5", GERMAN, "007"),
+        ("007;2206-03-02 10:00;19,5", GERMAN, "007"),
+        ("007;2026-03-02 10:00;1", "--delimiter ';' --time-zone Berlin", "Berlin"),
     ],
 )
 def test_a_doubtful_row_is_refused_before_anything_is_written(offline_reader, row, options, named):
     text = f"sensor;time;celsius\n012;2026-03-02 10:00;1\n{row}\n"
     (offline_reader.directory / "in.csv").write_text(text)
     lines = offline_reader.run(f"python convert.py in.csv {options}", status=1)
-    assert named in "\n".join(line for line in lines if not line.startswith(" "))
+    shown = "\n".join(lines)
+    assert (named in shown, "Traceback" in shown, "ignore_errors" in shown) == (True, False, False)
     assert not (offline_reader.directory / "rows.jsonl").exists()
 
 
@@ -136,6 +139,14 @@ def test_a_parquet_file_is_converted(offline_reader, time):
         rows.write_parquet(str(offline_reader.directory / "in.parquet"))
     offline_reader.run("python convert.py in.parquet --time-zone Europe/Berlin")
     assert converted(offline_reader) == [("007", NINE_MS, 19.5)]
+
+
+def test_a_numeric_sensor_in_a_parquet_file_becomes_text(offline_reader):
+    with duckdb.connect() as db:
+        rows = db.sql("SELECT 7 AS sensor, TIMESTAMP '2026-03-02 09:00' AS time, 19 AS celsius")
+        rows.write_parquet(str(offline_reader.directory / "in.parquet"))
+    offline_reader.run("python convert.py in.parquet")
+    assert converted(offline_reader) == [("7", NINE_MS, 19)]
 
 
 def test_an_imported_spreadsheet_is_exported_unchanged(reader):
@@ -155,6 +166,7 @@ def test_an_export_has_the_late_records_of_its_range_and_reports_the_malformed(k
         *((0, b"bad", 1, value) for value in MALFORMED),
         (0, None, 3, 3),
         (0, b"\xff", 4, 4),
+        (0, b"", 5, 5),
         (1, b"early", -0.001, 0),
         (1, b"first", 0, 1),
         (1, b"after", 3600, 0),
@@ -167,9 +179,10 @@ def test_an_export_has_the_late_records_of_its_range_and_reports_the_malformed(k
     lines = reader.run(EXPORT)
     assert skipped(lines) == [f"sensors-0@{offset}" for offset in range(len(MALFORMED))]
     table = pl.read_parquet(reader.directory / "out.parquet")
+    expected = [("first", 0, 1), ("late", 2, 2), (None, 3, 3), (r"\xff", 4, 4), ("", 5, 5)]
     assert table.rows() == [
         (key, datetime(2026, 3, 2, 9, 0, second, tzinfo=UTC), celsius)
-        for key, second, celsius in [("first", 0, 1), ("late", 2, 2), (None, 3, 3), (r"\xff", 4, 4)]
+        for key, second, celsius in expected
     ]
     reader.run(EXPORT.replace("2026-03", "2026-04"))
     assert pl.read_parquet(reader.directory / "out.parquet").equals(table.clear())

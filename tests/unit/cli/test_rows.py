@@ -18,6 +18,11 @@ def test_the_line_is_the_value_as_it_is():
     assert Rows("id", "t").parse(line + b"\r") == Line(line, b"7", timestamp_ms=NOON_MS)
 
 
+def test_the_byte_order_mark_of_a_concatenated_file_is_dropped():
+    rows, line = Rows("id", None), '{"id": "7"}'.encode("utf-8-sig")
+    assert (rows.parse(line), rows.key_document(line)) == (Line(b'{"id": "7"}', b"7"), b'"7"')
+
+
 @pytest.mark.parametrize(
     ("path", "row", "key"),
     [
@@ -61,7 +66,7 @@ def test_times_are_read_as_in_the_options(time, later_ms):
         ("20260131120000", "13 digits"),
         ("9" * 5000, "milliseconds"),
         ("0001-01-01T00:00:00Z", "before 1970"),
-        *((each, "ISO 8601") for each in ("now", "-1h", "01/02/2026", "2026-01-31+02:00", "")),
+        *((each, "ISO 8601") for each in ("now", "-1h", "01/02/2026", "")),
         *((each, "neither") for each in (None, True, float("nan"), [NOON_MS], {"a": 1})),
     ],
     ids=lambda each: str(each)[:24],
@@ -69,6 +74,14 @@ def test_times_are_read_as_in_the_options(time, later_ms):
 def test_doubtful_times_are_refused(time, reason):
     with pytest.raises(ValueError, match=f"^the time t is .*, which .*{reason}"):
         Rows(None, "t").parse(json.dumps({"t": time}).encode())
+
+
+@pytest.mark.parametrize("time", ["2026-01-31+02:00", "2026-01-31-05", "20260131+0200"])
+def test_the_offset_of_a_date_is_not_taken_for_its_time_of_day(time):
+    with pytest.raises(ValueError, match="ISO 8601"):
+        Rows(None, "t").parse(json.dumps({"t": time}).encode())
+    with pytest.raises(UsageError, match="2026-01-31T12:00"):
+        date_ms(time, "-o")
 
 
 @pytest.mark.parametrize(

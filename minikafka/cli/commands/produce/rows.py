@@ -1,6 +1,7 @@
 """Reads the JSON Lines that `minikafka produce --key-field PATH --time-field PATH` imports."""
 
 import json
+from codecs import BOM_UTF8
 from typing import Any, Final
 
 from minikafka.cli.exits import UsageError
@@ -22,7 +23,8 @@ class Rows:
         self._time = None if time_field is None else _path(time_field, "--time-field")
 
     def parse(self, data: bytes) -> Line:
-        data = data.removesuffix(b"\r")  # JSON Lines may end with CRLF.
+        # JSON Lines may end with CRLF, and `cat` leaves each file's byte order mark in the input.
+        data = data.removesuffix(b"\r").removeprefix(BOM_UTF8)
         try:
             row = parse_line(data.decode())
         except UnicodeDecodeError:
@@ -34,7 +36,8 @@ class Rows:
     def key_document(self, data: bytes) -> bytes:
         """Return a valid line's key as JSON, which keeps "7" and 7 apart for a schema."""
         assert self._key is not None, "only --key-field takes a key from the line"
-        return json.dumps(values_at(parse_line(data.decode()), self._key.steps)[0]).encode()
+        row = parse_line(data.decode("utf-8-sig"))
+        return json.dumps(values_at(row, self._key.steps)[0]).encode()
 
 
 def _path(text: str, option: str) -> Path:

@@ -21,7 +21,7 @@ SKIPPED = datetime.fromisoformat("2026-03-29 02:30")
 
 
 class Timestamp(datetime):
-    """A subclass that, like pandas' `Timestamp`, refuses to convert a naive value."""
+    """A subclass that, like some data frames' timestamps, refuses to convert a naive value."""
 
     def astimezone(self, tz: Any = None) -> Any:
         if self.tzinfo is None:
