@@ -14,6 +14,7 @@ from minikafka_client import Admin, NewTopic, ResourceType
 
 NAME = "errors.deadletterqueue.topic.name"
 ENABLE = "errors.deadletterqueue.group.enable"
+LOCK = "share.record.lock.duration.ms"
 REASONS = {
     "dlq.a b": "has an invalid name",
     "dead": 'does not begin with "dlq."',
@@ -48,6 +49,11 @@ async def name_an_invalid_topic(bootstrap: str) -> None:
         await admin.alter_configs(ResourceType.GROUP, "of dlq.a b", {NAME: "dlq.a b"})
 
 
+async def alter_another_config(bootstrap: str) -> None:
+    async with Admin(bootstrap) as admin:
+        await admin.alter_configs(ResourceType.GROUP, "of dlq.a b", {LOCK: "20000"})
+
+
 async def lower_the_feature(bootstrap: str) -> str:
     async with Admin(bootstrap) as admin:
         for name in ("dead", "dlq.a b"):
@@ -67,6 +73,7 @@ def test_each_mistake_is_reported_with_a_remedy_that_works(tmp_path: Path) -> No
     with RunningBroker(tmp_path, {"minikafka.emulate.kafka": "true"}) as broker:
         asyncio.run(name_an_invalid_topic(broker.bootstrap))
     with RunningBroker(tmp_path, {}) as broker:
+        asyncio.run(alter_another_config(broker.bootstrap))  # The stored name does not block it.
         found = asyncio.run(set_up(broker.bootstrap))
         assert found.keys() == REASONS.keys()
         for topic, (problem, remedy) in found.items():
