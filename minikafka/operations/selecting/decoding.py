@@ -44,7 +44,6 @@ memory.
 """
 HEX_MAX_BYTES: Final = 1 << 20
 _CONTROL_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f\x7f]")
-_OBJECT_OR_ARRAY: Final = re.compile(r"[ \t\r\n]*+[{\[]")
 
 
 class Decoded(NamedTuple):
@@ -125,7 +124,7 @@ def decode(data: bytes, wanted: str) -> Decoded:
         except UnicodeDecodeError:
             note = "The data is not valid UTF-8." if wanted else ""
         else:
-            if wanted == "json" or (not wanted and _OBJECT_OR_ARRAY.match(text)):
+            if wanted == "json" or (not wanted and text.lstrip(" \t\r\n").startswith(("{", "["))):
                 return Decoded(text, "JSON", True)
             if wanted or not _CONTROL_BYTES.search(data):
                 return Decoded(text, "text")

@@ -124,7 +124,7 @@ class Fields:
             found = (data for name, data in self._record.headers if name == path.steps[0])
             return [decoded and decoded.text for decoded in map(self._decoder.header, found)]
         if path.root not in self._documents:
-            self._documents[path.root] = self._parsed(self._part(path.root))
+            self._documents[path.root] = self._parsed(self.part(path.root))
         document = self._documents[path.root]
         self.is_unreadable |= bool(path.steps) and isinstance(document, str)
         return values_at(document, path.steps)
@@ -136,10 +136,11 @@ class Fields:
 
     def whole(self, part: Part) -> str | None:
         """Return the text of the whole key or value, or None if it is null."""
-        decoded = self._part(part)
+        decoded = self.part(part)
         return None if decoded is None else decoded.text
 
-    def _part(self, part: Part) -> Decoded | None:
+    def part(self, part: Part) -> Decoded | None:
+        """Return the decoded key or value without parsing it, or None if it is null."""
         if part not in self._decoded:
             self._decoded[part] = self._decoder.part(self._record, part)
         return self._decoded[part]

@@ -80,7 +80,7 @@ class Condition:
         self._searches = [TextSearch(each) for each in spellings]
         # However a number is written, it has the same significant digits.
         digits = "" if self._number is None else "".join(map(str, self._number.as_tuple().digits))
-        self._clue = operand.replace(".", "") if self._number is None else digits.strip("0")
+        self._clue = operand if self._number is None else digits.strip("0")
         self.has_doubtful_unit = False
         self._has_day = operand[2:3] != ":"
         self._instant = _instant(operand, has_day=self._has_day)
@@ -99,8 +99,8 @@ class Condition:
             return self._is_in(fields.whole(path.root) or "", is_json=True)
         if comparison == "=" and path.root != "header" and path.steps and not parses_all:
             # Parsing is the main cost of a filter, and most records cannot contain the operand.
-            text = fields.whole(path.root) or ""
-            if self._clue not in text.replace(".", "") and not _may_hide(text, self._clue):
+            decoded = fields.part(path.root)
+            if decoded is not None and decoded.is_json and not self._may_be_in(decoded.text):
                 return False
         values = fields.at(path)
         if comparison in ("=", "!="):
@@ -111,6 +111,17 @@ class Condition:
             return exists == (comparison == "exists")
         texts = (each for each in items(values) if isinstance(each, str))
         return any(map(self._is_in if comparison == "contains" else self._is_ordered, texts))
+
+    def _may_be_in(self, document: str) -> bool:
+        """Return False if a JSON document's text shows that no value in it equals the operand."""
+        if self._number is not None:
+            document = document.replace(".", "")
+        if self._clue in document:
+            return True
+        # An escape sequence can hide any character.
+        return "\\" in document and (
+            not self._clue.isalnum() or self._clue in unescaped(document).replace(".", "")
+        )
 
     def _is_in(self, text: str, is_json: bool = False) -> bool:
         return any(each.is_in(text, is_json) for each in self._searches)
@@ -199,15 +210,6 @@ def _read_condition(text: str, start: int) -> tuple[Condition, int]:
         raise FilterError(f"Expected a value {position_in(text, found.end())}.")
     content = unquote(operand[1]) if operand[1] else operand[0]
     return Condition(path, comparison, content, is_quoted=bool(operand[1])), operand.end()
-
-
-def _may_hide(document: str, text: str) -> bool:
-    """Return whether a JSON document may contain `text` in escaped form, in which case a plain
-    substring search would miss it.
-    """
-    if "\\" not in document:
-        return False
-    return not text.isalnum() or text in unescaped(document).replace(".", "")
 
 
 def _number(text: str) -> Decimal | None:

@@ -11,17 +11,15 @@ class Selection:
     """Decides whether a record matches the user's text search (`search`) and filter expression
     (`condition`). Either may be empty, in which case it matches every record.
 
-    The constructor raises FilterError if the filter expression is invalid. `unreadable_count`
-    is exact only with `parses_all`, which also parses the records that cannot match.
+    The constructor raises FilterError if the filter expression is invalid. Once `has_read_fields`
+    is true, JSON whose text shows that it cannot match is no longer parsed, so `unreadable_count`
+    omits it even if it is malformed.
     """
 
-    def __init__(
-        self, decoder: Decoder, search: str, condition: str, *, parses_all: bool = False
-    ) -> None:
+    def __init__(self, decoder: Decoder, search: str, condition: str) -> None:
         self.decoder = decoder
         self._search = TextSearch(search) if search.strip() else None
         self._filter = Filter(condition) if condition.strip() else None
-        self._parses_all = parses_all
         self._too_large_count = self.unreadable_count = 0
         self.has_read_fields = self._has_sought = False
         self._unseen = self._filter.ambiguous_paths if self._filter else set()
@@ -35,7 +33,8 @@ class Selection:
             return False
         if self._filter is None:
             return True
-        is_accepted = self._filter.accepts(fields := Fields(self.decoder, record), self._parses_all)
+        fields = Fields(self.decoder, record)
+        is_accepted = self._filter.accepts(fields, not self.has_read_fields)
         self._too_large_count += fields.is_too_large
         self.unreadable_count += fields.is_unreadable
         if not (self.has_read_fields or fields.is_unreadable):

@@ -92,7 +92,12 @@ def test_filter_finds_an_empty_key(cli, topic):
 
 @pytest.mark.parametrize(
     ("key", "note"),
-    [('"7"', 'looks like "7"'), ('{"id":7}', 'looks like {"id":7}'), (None, "none of them has")],
+    [
+        ("a" + "é" * 99, f"like a{'é' * 79}\n"),
+        ('"7"', 'looks like "7"'),
+        ('{"id":7}', 'looks like {"id":7}'),
+        (None, "none of them has"),
+    ],
 )
 def test_no_match_shows_a_stored_key(cli, key, note):
     done = cli.run("consume", new_topic(cli, {"key": key}), "-e", "--key", 7)
@@ -106,6 +111,11 @@ def test_binary_keys_warn_and_fail_a_read_without_a_match(cli):
     assert (done.out, "--filter 'key = 7'" in done.err) == ("", True)
     assert cli.run(*consume, "--filter", "key = 7").out == "number\n"
     assert cli.run(*consume, "--key", 8)[1:] == ("text\n", done.err)
+
+
+def test_json_key_does_not_hide_a_framed_key_in_its_batch(cli):
+    topic = new_topic(cli, *({"partition": 0, "key": key} for key in ("{}", "\0\0\0\0\1\2a")))
+    assert "some keys are binary" in cli.run("consume", topic, "-e", "--key", "a", code=1).err
 
 
 def test_binary_key_is_found_by_its_bytes(cli):

@@ -59,7 +59,8 @@ def test_filter_counts_matches_and_undecodable_records(cli, name):
     cli.run("produce", name, "--partition", 0, "-K|", "-Z", "-H", "source=web", stdin=lines)
     consume = ("consume", name, "-e", "-f", "%k")
     done = cli.run(*consume, "--filter", "header.source = web and n = 5")
-    assert (done.out, "could not decode 2 records" in done.err) == ("ce", True)
+    assert (done.out, "decode 1 record whose fields it needed" in done.err) == ("ce", True)
+    assert "could not decode 2 records" in cli.run(*consume, "--filter", "n > 1").err
     assert cli.run(*consume, "--filter", "n > 1", "-c", 1).out == "c"
     assert cli.run(*consume, "--filter", "value = null")[1:] == ("f", "")
     assert cli.run(*consume, "--search", "ann", "--filter", "n > 1").out == "e"

@@ -57,6 +57,19 @@ async def test_a_stored_start_reads_no_config_to_explain_a_blocked_read(
     assert ("read_uncommitted" in str(raised.value)) == (not seen) == (start == "stored")
 
 
+@on_one_broker
+async def test_a_stored_start_reads_past_an_open_transaction_if_its_group_does(
+    world, reader, monkeypatch
+):
+    await abandon_transaction(world, 900_000)
+    async with Admin(world.bootstrap) as admin:
+        configs = {"share.isolation.level": "read_uncommitted"}
+        await admin.alter_configs(ResourceType.GROUP, "g", configs)
+    seen = await config_requests(world, monkeypatch)
+    assert await consume(world, "-e --share g -o stored") == 0
+    assert (reader.numbers, seen) == ([0, 9, 1, 2], [])
+
+
 @pytest.mark.parametrize("start", ["stored", "beginning"])
 @on_one_broker
 async def test_a_stored_start_reads_no_config_to_warn_of_a_last_delivery(

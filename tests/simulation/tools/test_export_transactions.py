@@ -60,6 +60,22 @@ async def test_kafkas_script_and_read_uncommitted_do_not_wait(world, reader, lin
     assert (await consume(world, line), reader.numbers) == (0, [0, 9, 1, 2])
 
 
+@pytest.mark.parametrize(
+    ("line", "numbers"),
+    [("", [0, 3]), ("-o -2", [3]), ("--isolation read_uncommitted", [0, 1, 3])],
+)
+@on_one_broker
+async def test_key_finds_no_aborted_record(world, reader, line, numbers):
+    await fill(world, numbers=[])
+    async with Producer(world.bootstrap, transactional_id="p") as producer:
+        for number, key in enumerate([b"a", b"a", b"b", b"a"]):
+            await producer.begin_transaction()
+            await producer.send("t", b"%d" % number, key=key)
+            await (producer.abort_transaction if number == 1 else producer.commit_transaction)()
+    await asyncio.sleep(1)  # The last marker follows the commit's response.
+    assert (await consume(world, f"-e --key a {line}"), reader.numbers) == (0, numbers)
+
+
 @pytest.mark.parametrize("reset", ["", "--command-property auto.offset.reset=none"])
 @on_one_broker
 async def test_kafkas_script_starts_a_new_group_at_the_end(world, reader, reset):

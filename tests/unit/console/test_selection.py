@@ -23,7 +23,12 @@ ORDER = Record(0, 0, (42).to_bytes(8), VALUE, HEADERS)
 
 
 def selects(record: Record, search: str = "", condition: str = "") -> bool:
-    return Selection(Decoder("t"), search, condition).includes(record)
+    """Return whether a record matches, which must not depend on the shortcut for later records."""
+    first, later = (Selection(Decoder("t"), search, condition) for _ in range(2))
+    later.has_read_fields = True
+    is_included = first.includes(record)
+    assert later.includes(record) == is_included
+    return is_included
 
 
 @pytest.mark.parametrize(
@@ -195,15 +200,42 @@ def test_filter_warns_about_days_and_early_milliseconds_whose_unit_it_guesses(at
 
 
 def test_one_decoded_record_counts_whatever_surrounds_it():
-    selection, seen = Selection(Decoder("t"), "", "value.id = 1", parses_all=True), []
+    selection, seen = Selection(Decoder("t"), "", "value.id = 1"), []
     for value in (b"\xff\xfe", None, b'{"id": 2}', None, b"\xff\xfe"):
         selection.includes(Record(0, 0, None, value, ()))
         seen.append(selection.has_read_fields)
     assert (seen, selection.unreadable_count) == ([False, False, True, True, True], 2)
 
 
+@pytest.mark.parametrize(
+    ("value", "counts"),
+    [(b"\xff", [1, 2]), (b"plain", [1, 2]), (b'{"id": 7', [1, 2]), (b'{"id": 2', [1, 1])],
+)
+def test_only_json_that_cannot_match_is_left_out_of_the_undecodable_records(value, counts):
+    selection, seen = Selection(Decoder("t"), "", "id = 7"), []
+    for each in (value, b'{"id": 2}', value):
+        selection.includes(Record(0, 0, None, each, ()))
+        seen.append(selection.unreadable_count)
+    assert seen[1:] == counts
+
+
+@pytest.mark.parametrize(
+    ("value", "condition"),
+    [
+        (None, "$ = null"),
+        (b' \n{"a": 12.5}', "a = 125e-1"),
+        (rb'{"a": "1\u002e5"}', "a = 1.5"),
+        (b'{"a": "x.y"}', "a = x.y"),
+        (rb'{"a": "x\u002ey"}', "a = x.y"),
+        (rb'{"a": "x\ty"}', r'a = "x\ty"'),
+    ],
+)
+def test_equality_finds_a_value_that_is_spelled_differently(value, condition):
+    assert selects(Record(0, 0, None, value), condition=condition)
+
+
 def test_records_after_the_first_decoded_one_take_less_work():
-    record = Record(0, 0, None, b'{"id": 1}', ())
+    record = Record(0, 0, None, b'{"id": 2}', ())
 
     def calls(selection):
         with cProfile.Profile() as profile:
@@ -212,4 +244,4 @@ def test_records_after_the_first_decoded_one_take_less_work():
 
     used, fresh = (Selection(Decoder("t"), "", "value.id = 1") for _ in range(2))
     used.includes(record)
-    assert calls(used) < calls(fresh)
+    assert calls(used) < 0.7 * calls(fresh)

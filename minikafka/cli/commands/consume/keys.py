@@ -9,12 +9,12 @@ from typing import Final
 
 from minikafka.cli.exits import UsageError
 from minikafka.cli.terminal.output import print_message
-from minikafka.operations.selecting.decoding import decode
+from minikafka.operations.selecting.decoding import as_text_or_hex
 from minikafka.text.wording import counted
 from minikafka_client import ConsumerRecord, FetchedBatch
 from minikafka_client.consumer.exports import keys_of
 
-_EXAMPLE_BYTES: Final = 80
+_EXAMPLE_CHARACTERS: Final = 80
 _ADVICE: Final = (
     "to compare decoded keys, use --filter 'key = 7' or --filter 'key.id = 7', with "
     "--schema-registry or --proto if they have a schema"
@@ -38,7 +38,7 @@ class KeyFinder:
     def select(self, records: FetchedBatch | list[ConsumerRecord]) -> list[ConsumerRecord]:
         keys = [each.key for each in records] if isinstance(records, list) else keys_of(records)
         self._examined_count += len(keys)
-        self._example = self._example or next(filter(None, keys), b"")[:_EXAMPLE_BYTES]
+        self._example = self._example or next(filter(None, keys), b"")
         # A read without an end would otherwise print nothing for ever.
         may_warn = self._wants_text and not self._has_seen_encoded
         if may_warn and _is_binary(b" ".join(filter(None, keys))):
@@ -57,13 +57,13 @@ class KeyFinder:
     def report(self) -> None:
         """Show a stored key if none matched, because text can be encoded too, as JSON is."""
         if self._examined_count and not (self._has_matched or self._has_seen_encoded):
-            example = decode(self._example, "").text
+            example = as_text_or_hex(self._example).text[:_EXAMPLE_CHARACTERS]
             stored = f"a stored key looks like {example}" if example else "none of them has a key"
             _warn(f"--key matched none of {counted(self._examined_count, 'record')}; {stored}")
 
 
 def _is_binary(data: bytes) -> bool:
-    return decode(data, "").format == "hex"
+    return as_text_or_hex(data).format == "hex"
 
 
 def _warn(text: str) -> None:

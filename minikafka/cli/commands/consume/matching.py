@@ -34,7 +34,7 @@ class Matcher:
         if any(text is not None and not text.strip() for text in texts):
             raise UsageError("--filter and --search must not be empty")
         try:
-            self._selection = Selection(Decoder(""), *(t or "" for t in texts), parses_all=True)
+            self._selection = Selection(Decoder(""), *(t or "" for t in texts))
         except FilterError as error:
             raise UsageError(f"--filter: {error}") from None
 
@@ -67,8 +67,8 @@ class Matcher:
             )
         if count := self._selection.unreadable_count:
             lines.append(
-                f"the filter could not decode {counted(count, 'record')}; fields need JSON, "
-                "--schema-registry or --proto"
+                f"the filter could not decode {counted(count, 'record')} whose fields it needed; "
+                "fields need JSON, --schema-registry or --proto"
             )
         for line in lines:
             print_message(f"minikafka consume: warning: {line}")
