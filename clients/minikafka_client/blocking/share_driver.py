@@ -31,7 +31,7 @@ class ShareDriver(Driver[ShareConsumer[Any, Any]]):
 
     def __init__(self, client: ShareConsumer[Any, Any]) -> None:
         super().__init__(client)
-        self._offered: deque[tuple[Held, ShareRecord[Any, Any]]] = deque()
+        self._offered: deque[Held] = deque()
         self._offered_count = 0
         self._next_count = 1
         """The size of the next offer. It follows the application's pace."""
@@ -55,7 +55,7 @@ class ShareDriver(Driver[ShareConsumer[Any, Any]]):
         """Finish a loop's current record, and return its next one, or None if the loop ends."""
         offered, record = self._offered, None
         try:
-            if offered and self._reader.is_flowing and offered[0][0].lock.ends > self._now():
+            if offered and self._reader.is_flowing and offered[0].lock.ends > self._now():
                 record = loop.move_on(iter(offered.popleft, None), self._queue)
         except IndexError:  # The offer has just been used up or withdrawn.
             pass
@@ -94,7 +94,7 @@ class ShareDriver(Driver[ShareConsumer[Any, Any]]):
 
     async def _read(self, loop: ShareLoop) -> ShareRecord[Any, Any] | None:
         record = await anext(loop, None)
-        if record is not None and self._call_count == 1 and self._reader.is_flowing:
+        if record is not None and self._call_count == 1:
             offer = [*islice(self._reader.preview(), self._next_count)]
             if offer:
                 self._offered_count = len(offer)

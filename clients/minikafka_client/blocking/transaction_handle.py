@@ -7,7 +7,7 @@ from typing import Any
 
 from minikafka_client.blocking.client import BlockingClient
 from minikafka_client.blocking.consumer import Consumer
-from minikafka_client.blocking.outbox import Outbox
+from minikafka_client.blocking.outbox import Outbox, listed_times
 from minikafka_client.fetched import TopicPartition
 from minikafka_client.producer import HeadersLike, RecordMetadata, SentBatch
 from minikafka_client.producer import TransactionHandle as AsyncHandle
@@ -113,7 +113,7 @@ class TransactionHandle[K = bytes, V = bytes]:
             send = partial(
                 self._handle.send_many, topic, raw_values, keys=raw_keys, headers=headers
             )
-            call = partial(send, partition=partition, timestamps_ms=timestamps_ms)
+            call = partial(send, partition=partition, timestamps_ms=listed_times(timestamps_ms))
             return list(outbox.call(partial(call, timeout_ms=timeout_ms)))
 
     def send_offsets(

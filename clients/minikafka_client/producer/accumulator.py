@@ -11,6 +11,7 @@ iteration ends.
 import asyncio
 from collections.abc import Iterable
 from typing import Final
+from uuid import NIL
 from zlib import crc32
 
 from minikafka.records.batch import HEADER_BYTES
@@ -58,6 +59,8 @@ class TopicQueues:
         self.name = name
         self.queues: dict[int, PartitionQueue] = {}
         self.partition_count = 0
+        self.topic_id = NIL
+        """The id that belongs to `partition_count`. The cluster's metadata may already be newer."""
         self.sticky = StickyPartitioner(self.queues)
         self.last_used = 0.0
         self.listed_until = 0.0
@@ -297,8 +300,7 @@ class RecordAccumulator:
     def _new_batch(self, topic: TopicQueues, partition: int) -> ProducerBatch:
         queue = topic.queues.get(partition)
         if queue is None:
-            topic_id = self._cluster.topics[topic.name].topic_id
-            queue = PartitionQueue(topic.name, topic_id, partition)
+            queue = PartitionQueue(topic.name, topic.topic_id, partition)
             topic.queues[partition] = queue
         now = topic.last_used = self._loop.time()
         deadline = now + self._config.delivery_timeout_ms / 1000
@@ -335,7 +337,7 @@ class RecordAccumulator:
         topic = self.topics.setdefault(info.name, TopicQueues(info.name))
         if not topic.partition_count:
             topic.last_used = self._loop.time()
-        topic.partition_count = len(info.partitions)
+        topic.partition_count, topic.topic_id = len(info.partitions), info.topic_id
         available = set(available_partitions(info))
         if available and topic.sticky.batch and topic.sticky.batch.partition not in available:
             topic.sticky.batch = None

@@ -25,8 +25,6 @@ class Held:
     locks: Locks
     lock: Lock
     keep_until: float
-    deserialized: tuple[Any, Any] | BaseException | None = None
-    """The key and the value, or the deserializer's exception, if an offer has needed them."""
 
     def keep(self, until: float) -> None:
         """Set the time until which the record's lock is renewed."""

@@ -1,10 +1,11 @@
 """Any thread may use a blocking handle, and its records reach only the handle's transaction."""
 
 import os
+import sqlite3
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from itertools import count
 from random import Random
 
@@ -40,9 +41,12 @@ def values(stage):
 
 
 def test_send_many_takes_timestamps(stage, producer):
-    with producer.transaction() as handle:
-        handle.send_many(stage.topic, [b"a", b"b"], timestamps_ms=[2, 1])
-        producer.send_many(stage.topic, [b"c"], timestamps_ms=[3])
+    def times(query):  # Only the thread that has opened the database may read from it.
+        return (time_ms for (time_ms,) in database.execute(query))
+
+    with closing(sqlite3.connect(":memory:")) as database, producer.transaction() as handle:
+        handle.send_many(stage.topic, [b"a", b"b"], timestamps_ms=times("VALUES (2), (1)"))
+        producer.send_many(stage.topic, [b"c"], timestamps_ms=times("VALUES (3)"))
     assert [each.timestamp_ms for each in stage.records()] == [2, 1, 3]
 
 

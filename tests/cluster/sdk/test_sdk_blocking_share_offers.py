@@ -8,7 +8,7 @@ import pytest
 from harness.sdk.blocking_clients import Stage
 from harness.waiting import wait_until
 
-from minikafka_client import ClientError, Closed, DeserializationError
+from minikafka_client import ClientError, Closed
 from minikafka_client.blocking import ShareConsumer, share_driver
 
 COUNT = 300
@@ -45,11 +45,9 @@ def unfinished(stage, count):
 
 
 @pytest.mark.usefixtures("long_offers")
-@pytest.mark.parametrize("deserializer", [None, int])
-def test_only_the_records_that_the_loop_has_passed_are_accepted(stage, deserializer):
-    with worker(stage, value_deserializer=deserializer) as consumer:
+def test_only_the_records_that_the_loop_has_passed_are_accepted(stage):
+    with worker(stage) as consumer:
         current = read_into_an_offer(consumer, iter(consumer))
-        assert current.value == (current.offset if deserializer else b"%d" % current.offset)
     assert unfinished(stage, COUNT - current.offset) == list(range(current.offset, COUNT))
 
 
@@ -109,7 +107,7 @@ def test_the_next_read_raises_a_background_error(stage):
 def test_a_record_whose_lock_is_lost_is_not_returned(stage):
     with worker(stage) as consumer:
         current = read_into_an_offer(consumer, records := iter(consumer))
-        consumer._driver._offered[0][0].lock.ends = -inf
+        consumer._driver._offered[0].lock.ends = -inf
         assert next(records).offset == current.offset + 2
 
 
@@ -117,32 +115,31 @@ def test_a_record_whose_lock_is_lost_is_not_returned(stage):
 def test_leaving_a_loop_stops_renewing_its_current_record(stage):
     with worker(stage) as consumer:
         read_into_an_offer(consumer, records := iter(consumer))
-        held, _ = consumer._driver._offered[0]
+        held = consumer._driver._offered[0]
         next(records)
         del records
         consumer.commit()
         assert held.lock.renew_until == -inf
 
 
-def test_each_delivery_is_deserialized_once_and_fails_in_its_turn(stage):
+def test_a_deserializer_may_reuse_its_result(stage):
     def deserialize(data):
-        calls.append(number := int(data))
-        if number == 100 and calls.count(100) == 1:
-            raise ValueError("injected")
-        return number
+        job["number"] = int(data)
+        return job
 
-    calls, seen = [], []
+    job = {}
     with worker(stage, value_deserializer=deserialize) as consumer:
-        records = iter(consumer)
-        for record in islice(records, 100):
-            seen.append(record.value)
-            if record.value % 10 == 0:
-                consumer.commit()  # This withdraws the offer.
-        with pytest.raises(DeserializationError, match="injected"):
-            next(records)
-        seen += [each.value for each in islice(records, COUNT - 100)]
-    assert sorted(seen) == list(range(COUNT))
-    assert sorted(calls) == sorted([*seen, 100])
+        assert [each.value["number"] for each in islice(consumer, COUNT)] == list(range(COUNT))
+
+
+@pytest.mark.usefixtures("long_offers")
+def test_a_loop_stays_ended_when_its_consumer_starts_again(stage):
+    with worker(stage) as consumer:
+        next(earlier := iter(consumer))
+        consumer.close()
+        consumer.start()
+        read_into_an_offer(consumer, iter(consumer))
+        assert list(islice(earlier, 1)) == []
 
 
 def test_threads_receive_each_record_once(stage):

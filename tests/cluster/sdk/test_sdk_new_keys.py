@@ -3,7 +3,8 @@
 import pytest
 from harness.sdk.sdk_topics import committed_records, new_topic
 
-from minikafka_client import BufferFull, Producer, RecordsLost
+from minikafka_client import Admin, BufferFull, NewTopic, Producer, RecordsLost
+from minikafka_client.cluster.metadata import TopicChange
 from minikafka_client.producer.key_hashes import murmur2
 
 KEYS = [b"customer-%d" % number for number in range(1500)]
@@ -38,6 +39,27 @@ async def test_records_keep_their_partitions_and_their_order(shared_broker):
         stored = await committed_records(shared_broker, topic)
         expected = [(partition, value, (await it).offset) for _, partition, value, it in mine]
         assert [(each.partition, each.value, each.offset) for each in stored] == expected
+
+
+async def test_records_follow_a_topic_that_is_recreated_with_fewer_partitions(shared_broker):
+    topic = await new_topic(shared_broker, 12)
+    async with (
+        Admin(shared_broker.bootstrap) as admin,
+        Producer(shared_broker.bootstrap, delivery_timeout_ms=40_000) as producer,
+        Producer(shared_broker.bootstrap) as observer,
+    ):
+        await producer.partitions(topic)
+        await admin.delete_topic(topic)
+        await admin.create_topic(NewTopic(topic, 1))
+        await observer.partitions(topic)
+        for key in KEYS[:100]:
+            producer.post(topic, b"", key=key)
+        # The new metadata arrives in the same iteration of the event loop.
+        info = producer._open().cluster.topics[topic] = observer._open().cluster.topics[topic]
+        producer._open()._on_change(TopicChange(topic, info, deleted=False, recreated=True))
+        await producer.flush()
+    stored = await committed_records(shared_broker, topic)
+    assert sorted(each.key for each in stored) == sorted(KEYS[:100])
 
 
 async def test_the_buffer_stays_bounded(shared_broker):
