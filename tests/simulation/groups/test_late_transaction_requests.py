@@ -286,6 +286,7 @@ class _NoMember:
     group_id, member_id, instance_id, epoch, topic = "g", "", None, -1, "t"
 
 
+@shows("A late OffsetCommit", "Commit offsets in transactions of version 2.")
 @shows("In version 1, a late TxnOffsetCommit", "Use version 2.")
 @pytest.mark.parametrize(("version", "committed"), [(1, 100), (2, 10)])
 @simulated(1)

@@ -1,10 +1,14 @@
-"""Requests between nodes that arrive after their successors leave no wrong state behind."""
+"""Requests between nodes that arrive after their successors leave no wrong state behind.
+
+The last two tests also show the exceptions, which need a proxy between the nodes.
+"""
 
 import asyncio
 from contextlib import closing
 from uuid import UUID
 
 import pytest
+from harness.promises import shows
 from simulation.sim.test_scripted_faults import CONTROLLER, SHORT_SESSIONS, run
 
 from minikafka.channel.channel import Channel
@@ -113,14 +117,23 @@ def test_late_request_to_be_fenced_is_corrected() -> None:
     run("1+3", SHORT_SESSIONS, scenario)
 
 
-def test_abandoned_marker_does_not_end_the_next_v1_transaction() -> None:
+def imitate_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Deliver requests even after their sender has closed the connection."""
+    monkeypatch.setattr(Channel, "discard_on_close", lambda _: None)
+
+
+@shows("In version 1, a late marker", "Use version 2, or connect the nodes directly.")
+@pytest.mark.parametrize(("version", "has_proxy"), [(1, False), (1, True), (2, True)])
+def test_abandoned_marker_ends_the_next_transaction_only_in_version_1_behind_a_proxy(
+    monkeypatch: pytest.MonkeyPatch, version: int, has_proxy: bool
+) -> None:
     async def scenario(cluster: SimCluster) -> None:
         network = cluster.loop.network
         network.backs_off = True
         async with Admin(cluster.bootstrap) as admin:
             await admin.create_topic(NewTopic(TRANSACTION_STATE_TOPIC, assignments={0: [3]}))
         with closing(ProtocolClient(cluster, "producer")) as client:
-            producer = TransactionalProducer(client, "id", 1, 60_000)
+            producer = TransactionalProducer(client, "id", version, 60_000)
             await producer.initialize()
             for value in ("committed", "aborted", "committed too"):
                 write = await producer.prepare_produce("t", 0, value)
@@ -137,15 +150,23 @@ def test_abandoned_marker_does_not_end_the_next_v1_transaction() -> None:
             cluster.bootstrap, "t", start="earliest", isolation_level="read_committed"
         ) as consumer:
             records = await consumer.poll(timeout_ms=2000)
-        assert [record.value for record in records] == [b"committed", b"committed too"]
+        is_lost = has_proxy and version == 1
+        expected = [b"committed"] if is_lost else [b"committed", b"committed too"]
+        assert [record.value for record in records] == expected
 
+    if has_proxy:
+        imitate_proxy(monkeypatch)
     # A coordinator that flushes would await the marker for longer than this client waits.
     unflushed = {"log.flush.interval.messages": str(2**63 - 1)}
     settings = {"request.timeout.ms": "500", "transaction.state.log.min.isr": "1"}
     run("1+3", settings | unflushed, scenario)
 
 
-def test_abandoned_isr_expansion_does_not_take_effect_after_its_retry_was_refused() -> None:
+@shows("A late AlterPartition", "Connect the nodes directly.")
+@pytest.mark.parametrize("has_proxy", [False, True])
+def test_refused_isr_expansion_takes_effect_later_only_behind_a_proxy(
+    monkeypatch: pytest.MonkeyPatch, has_proxy: bool
+) -> None:
     async def scenario(cluster: SimCluster) -> None:
         network, controller = cluster.loop.network, cluster.nodes[CONTROLLER].machine.name
         (leader,) = partitions_of(cluster.nodes[1].broker)
@@ -170,9 +191,20 @@ def test_abandoned_isr_expansion_does_not_take_effect_after_its_retry_was_refuse
         assert leader.high_watermark == 2
         partition_epoch = leader.partition_epoch
         follower.request_fencing(False)
-        await asyncio.sleep(20)
-        assert cluster.metadata.image.partition("t", 0).partition_epoch == partition_epoch
+        if not has_proxy:
+            await asyncio.sleep(20)
+            assert cluster.metadata.image.partition("t", 0).partition_epoch == partition_epoch
+            return
+        await cluster.until(20, lambda: "" if leader.isr == {1, 2} else "the ISR is unchanged")
+        cluster.nodes[1].crash(power=False)
+        (successor,) = partitions_of(cluster.nodes[2].broker)
+        await cluster.until(5, lambda: "" if successor.is_leader else "nobody leads")
+        assert successor.log.log_end_offset == 1, "the acknowledged record is lost"
+        assert cluster.findings.violations
+        cluster.findings.violations.clear()
 
+    if has_proxy:
+        imitate_proxy(monkeypatch)
     settings = {
         "broker.session.timeout.ms": "60000",
         "controller.socket.timeout.ms": "500",
