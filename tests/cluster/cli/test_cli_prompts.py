@@ -6,9 +6,11 @@ import pty
 import signal
 import subprocess
 import sys
+from uuid import uuid4
 
 import pytest
 from harness.brokers.broker import PROJECT, RunningBroker
+from harness.tools.commands import Commands
 
 from minikafka.cli.main import main
 from minikafka_client import Producer
@@ -19,6 +21,11 @@ DEADLINE_S = 60
 @pytest.fixture(autouse=True)
 def _bootstrap(shared_broker: RunningBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MINIKAFKA_BOOTSTRAP_SERVER", shared_broker.bootstrap)
+
+
+@pytest.fixture
+def cli(shared_broker: RunningBroker) -> Commands:
+    return Commands(shared_broker.bootstrap)
 
 
 def with_topic(shared_broker: RunningBroker, name: str, values: list[bytes]) -> None:
@@ -65,6 +72,48 @@ def test_deleting_all_records_asks_for_confirmation(
         "no terminal, no prompt"
     )
     assert '"startOffset": 2' in capfd.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("policy", "change", "asks"),
+    [
+        ("delete", "--set retention.ms=1000", True),
+        ("delete", "--set retention.bytes=1000", True),
+        ("delete", "--delete retention.ms", True),
+        ("delete", "--set cleanup.policy=compact", True),
+        ("compact", "--append cleanup.policy=delete", True),
+        ("compact", "--delete cleanup.policy", True),
+        ("delete", "--set retention.ms=9000000001", False),
+        ("delete", "--set retention.ms=1000 --yes", False),
+        ("delete", "--delete retention.bytes --set segment.ms=1000", False),
+        ("compact", "--set cleanup.policy=delete --set retention.ms=-1", False),
+        ("compact,delete", "--subtract cleanup.policy=delete", False),
+    ],
+)
+def test_a_config_that_can_delete_records_asks_only_on_a_terminal(
+    cli: Commands, policy: str, change: str, asks: bool
+) -> None:
+    topic = f"people-{uuid4()}"
+    configs = "-c", f"cleanup.policy={policy}", "-c", "retention.ms=9000000000"
+    cli.run("topics", "create", topic, *configs)
+    alter = "configs", "alter", "topic", topic, *change.split()
+    before = cli.run("configs", "describe", "topic", topic).out
+    done = cli.answering("n", *alter)
+    assert (done.code, "Continue?" in done.err) == (int(asks), asks)
+    assert (cli.run("configs", "describe", "topic", topic).out == before) == asks
+    if asks:
+        assert cli.run(*alter).err == ""
+        assert cli.run("configs", "describe", "topic", topic).out != before
+
+
+def test_only_a_valid_change_of_the_retention_asks(cli: Commands) -> None:
+    alter = "configs", "alter", "broker", "--set"
+    done = cli.answering("n", *alter, "log.retention.ms=9000000000")
+    assert (done.code, "each topic that inherits it" in done.err) == (1, True)
+    assert cli.answering("n", *alter, "log.retention.ms=9000000000", "--validate-only").code == 0
+    assert "log.retention.ms" not in cli.run("configs", "describe", "broker").out
+    done = cli.answering("n", *alter, "log.retention.ms=soon")
+    assert (done.code, "Continue?" in done.err) == (1, False)
 
 
 def test_idle_consumer_exits_when_stdout_is_closed(shared_broker: RunningBroker) -> None:

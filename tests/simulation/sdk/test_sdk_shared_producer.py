@@ -179,6 +179,21 @@ async def test_an_abandoned_flush_does_not_take_the_error_of_a_poster_that_has_g
         await producer.flush()
 
 
+@each_method
+@simulated(1)
+async def test_an_abandoned_flush_does_not_take_the_error_of_a_later_record(world, method):
+    async with await started(world, allow_auto_create_topics=False) as producer:
+        producer.post("late", b"a")
+        abandoned = asyncio.create_task(lost_count(producer.flush()))
+        await asyncio.sleep(0)
+        await write(producer, TOO_LARGE, method)
+        async with Admin(world.bootstrap) as admin:
+            await admin.create_topic(NewTopic("late"))
+        await abandoned
+        assert await lost_count(producer.flush()) == 1
+        await producer.flush()
+
+
 @simulated(1)
 async def test_an_abandoned_flush_does_not_take_the_error_of_a_retry_that_times_out(world):
     async with await started(world, allow_auto_create_topics=False) as producer:

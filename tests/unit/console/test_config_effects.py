@@ -3,7 +3,7 @@
 import pytest
 
 from minikafka.console.arguments import Arguments
-from minikafka.console.views.config_effects import effects
+from minikafka.operations.config_effects import effects
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.topic import TopicSettings
 
@@ -18,7 +18,7 @@ from minikafka.server.settings.topic import TopicSettings
         ("compact, delete", "retention.ms", "1000", "timestamps older", True),
         ("delete", "retention.ms", "9000", "no further records", False),
         ("delete", "retention.ms", "-1", "not be deleted for their age", False),
-        ("delete", "retention.ms", None, "cannot read the default", True),
+        ("delete", "retention.ms", None, "default is unknown", True),
         ("delete", "retention.bytes", "9000", "beyond that size", True),
         ("delete", "cleanup.policy", "compact", "every record without a key", True),
         ("compact", "cleanup.policy", "delete", "beyond retention.ms=5000 can be", True),

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from minikafka.cli.commands.configs.arguments import KINDS
+from minikafka.cli.commands.configs.deletions import Changes, describe_deletions
 from minikafka.cli.commands.topics.protection import confirm_protected
 from minikafka.cli.connecting.administration import (
     SurveyAction,
@@ -16,6 +17,7 @@ from minikafka.cli.connecting.client_configs import ADMIN, Arguments, configured
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.connecting.selection import require_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.confirmation import confirm, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Survey, list_brokers
 from minikafka.operations.topic_changes import may_end_compaction
@@ -121,7 +123,7 @@ def _as_json(entry: ConfigEntry, *, with_docs: bool) -> dict[str, Any]:
     return shown | ({"documentation": entry.documentation} if with_docs else {})
 
 
-def _changes(options: Namespace) -> dict[str, tuple[ConfigOperation, str] | None]:
+def _changes(options: Namespace) -> Changes:
     """Return one operation for each key, because Kafka accepts no more in one request."""
     changes: dict[str, tuple[ConfigOperation, str] | None] = dict.fromkeys(options.delete)
     for option in ("set", "append", "subtract"):
@@ -142,9 +144,11 @@ async def _alter(survey: Survey, options: Namespace) -> None:
     name = await _name(survey, options)
     if options.kind == "topic" and may_end_compaction(changes) and not options.validate_only:
         await confirm_protected([name], "Changing the cleanup.policy of", yes=options.yes)
-    await survey.admin.alter_configs(
-        _kind(options.kind), name, changes, validate_only=options.validate_only
-    )
+    admin, kind = survey.admin, _kind(options.kind)
+    may_ask = is_interactive() and not (options.yes or options.validate_only)
+    if may_ask and (deletions := await describe_deletions(admin, kind, name, changes)):
+        await confirm(deletions, yes=False)
+    await admin.alter_configs(kind, name, changes, validate_only=options.validate_only)
     if options.json:
         print_json({"kind": options.kind, "name": name, "changed": sorted(changes)})
 

@@ -48,6 +48,27 @@ async def test_a_default_must_be_a_uuid_too(registry, kind):
     assert data.endswith(str(ID).encode())
 
 
+@pytest.mark.parametrize(
+    "declare",
+    [
+        lambda text: (order(KIND), {"id": text}),
+        lambda text: (order(KIND, default=text), {}),
+        lambda text: ([order(["null", KIND]), "null"], {"id": text}),
+        lambda text: ({"type": "array", "items": order(KIND)}, [{"id": text}]),
+        lambda text: ({"type": "map", "values": [KIND, "null"]}, {"a": None, "b": text}),
+    ],
+    ids=["record", "inner default", "union", "array", "map"],
+)
+async def test_a_uuid_inside_a_default_is_checked(registry, declare):
+    def serializer(text):
+        kind, default = declare(text)
+        return AvroSerializer(registry, order(kind, default=default) | {"name": "Parcel"})
+
+    with pytest.raises(ValueError, match=r"Parcel\.id: 'x' is not a UUID"):
+        await write(serializer("x"), {})
+    assert str(ID).encode() in await write(serializer(str(ID)), {})
+
+
 async def test_a_programs_own_use_of_fastavro_still_refuses_other_text(registry):
     schema, value = order(KIND), {"id": "order-17"}
     await write(AvroSerializer(registry, schema, validate=False), value)

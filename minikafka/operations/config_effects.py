@@ -51,7 +51,7 @@ def effects(now: _Values, key: str, value: str | None, replicas: int = 1) -> Ite
         yield Effect("This has no effect, because the topic does not use tiered storage.")
     elif value is None:
         if key in (_POLICY, *_LIMITS):
-            yield Effect("The console cannot read the default, which may delete records.", True)
+            yield Effect("The default is unknown, and may delete records.", True)
     elif key == _POLICY and (new := set(parse_list(value))) <= {"compact", "delete"}:
         yield from _of_policy(now, policy, new)
         # See docs/operating/retention.md#importing-old-records.
