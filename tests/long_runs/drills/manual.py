@@ -33,6 +33,11 @@ async def main():
         await retry(consumer, handle)
 asyncio.run(main())
 """
+READINGS = """\
+import types
+def parse(record):
+    return record.value and types.SimpleNamespace(celsius=int(record.value))
+"""
 PRINTING = {
     "mailer": {"topic": "visits", "group": "mailers", "dead_letter_topic": "visits.dead"},
     "counter": {"topic": "visits", "group": "counters"},
@@ -48,17 +53,19 @@ EXACT = {"once": True, "ordered": True, "include": ["transactions"]}
 
 @pytest.fixture
 def drill(kafka_drill, kafka, tmp_path):
-    def run(name, topic, record=str, **options):
+    def run(name, topic, record=str, prelude=PRINT, **options):
         page = PAGES[name]
         source = examples(page) + RETRY if name == "retry" else guides.files(page)[f"{name}.py"]
-        (tmp_path / "main.py").write_text(PRINT + source.replace("localhost:9092", kafka.bootstrap))
+        source = prelude + source.replace("localhost:9092", kafka.bootstrap)
+        (tmp_path / "main.py").write_text(source)
         kafka_drill([sys.executable, "main.py"], topic, record=record, cwd=tmp_path, **options)
 
     return run
 
 
 def test_no_loop_is_left_out():
-    assert PAGES.keys() - JOBS - WITHOUT_GROUP == {*PRINTING, "billing", "audit", "sink"}
+    others = {"billing", "audit", "minutes", "sink"}
+    assert PAGES.keys() - JOBS - WITHOUT_GROUP == {*PRINTING, *others}
 
 
 @pytest.mark.parametrize("name", PRINTING)
@@ -87,6 +94,17 @@ def test_audit(drill, kafka):
         return [each.value for each in kafka.records("audited")]
 
     drill("audit", "debits", group="audit", results=audited, outputs=["audited"], **EXACT)
+
+
+def test_minutes(drill, kafka, tmp_path):
+    """The program lists the records' numbers instead of adding them, so that each can be traced."""
+
+    def listed():
+        return [n for each in kafka.records("minutes") for n in json.loads(each.value)["sum"]]
+
+    (tmp_path / "readings.py").write_text(READINGS)
+    options = {"results": listed, "outputs": ["minutes"], **EXACT, "ordered": False}
+    drill("minutes", "sensors", group="minutes", prelude="sum = list\n", **options)
 
 
 def test_sink(drill, tmp_path):
