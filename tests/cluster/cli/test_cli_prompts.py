@@ -6,11 +6,14 @@ import pty
 import signal
 import subprocess
 import sys
+from functools import partial
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
 from harness.brokers.broker import PROJECT, RunningBroker
 from harness.tools.commands import Commands
+from harness.waiting import wait_until
 
 from minikafka.cli.main import main
 from minikafka_client import Producer
@@ -106,11 +109,83 @@ def test_a_config_that_can_delete_records_asks_only_on_a_terminal(
         assert cli.run("configs", "describe", "topic", topic).out != before
 
 
+def is_asked(cli: Commands, change: str) -> bool:
+    """Run `configs alter`, decline any question, and return whether there was one."""
+    done = cli.answering("n", "configs", "alter", *change.split())
+    assert done.code == ("Continue?" in done.err), done
+    return bool(done.code)
+
+
+def test_ending_a_short_retention_does_not_ask(cli: Commands) -> None:
+    cli.run("topics", "create", "people-short", "-c", "retention.ms=3600000")
+    assert not is_asked(cli, "topic people-short --delete retention.ms")
+
+
+@pytest.mark.own_broker
+def test_changes_are_compared_with_the_brokers_values(tmp_path: Path) -> None:
+    settings = {"log.retention.hours": "2", "log.cleanup.policy": "compact"}
+    with RunningBroker(tmp_path, settings) as node:
+        cli = Commands(node.bootstrap)
+        cli.run("topics", "create", "t")
+        cli.run("topics", "create", "_schemas", "-c", "cleanup.policy=compact")
+        for change, is_deleting in (
+            ("topic t --append cleanup.policy=compact", True),  # The result includes "delete".
+            ("topic t --subtract cleanup.policy=compact", True),
+            ("broker --append log.cleanup.policy=compact", True),
+            ("broker --set log.cleanup.policy=compact", False),
+            ("broker --set log.retention.bytes=9000000000", True),
+            ("broker --delete log.retention.ms --delete log.retention.bytes", False),
+            ("broker --set log.retention.ms=7199999", True),
+            ("broker 0 --set log.retention.ms=7199999", True),
+            ("broker 0 --set log.retention.ms=7200000", False),
+            ("broker 0 --delete log.retention.ms", False),
+            ("broker --set log.retention.ms=7200001", False),
+        ):
+            assert is_asked(cli, change) == is_deleting, change
+        describe = "configs", "describe", "broker", 0, "--key", "log.retention.ms"
+        wait_until(lambda: "7200001" in cli.run(*describe).out)
+        assert is_asked(cli, "broker --delete log.retention.ms")
+        alter = "configs", "alter", "topic", "_schemas", "--set", "cleanup.policy=delete"
+        done = cli.answering("y\ny", *alter)
+        assert (done.code, done.err.count("Continue?")) == (0, 1)
+
+
+@pytest.mark.own_broker
+@pytest.mark.parametrize("obstacle", ["controller", "acl"])
+def test_a_change_that_cannot_be_compared_asks_and_is_made(tmp_path: Path, obstacle: str) -> None:
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with RunningBroker(tmp_path, settings) as node:
+        cli, options = Commands(node.bootstrap), ""
+        cli.run("topics", "create", "t")
+        acl = "--topic", "t", "--cluster", "--operation"
+        denial = *acl, "DescribeConfigs", "--deny-principal", "User:*"
+        if obstacle == "controller":
+            options = f"--bootstrap-controller {node.host}:{node.controller_port}"
+        else:
+            cli.run("acls", "add", *acl, "All", "--allow-principal", "User:*")
+            cli.run("acls", "add", *denial)
+            wait_until(lambda: cli.run("configs", "describe", "topic", "t", code=None).code)
+        for change in (
+            f"topic t --set retention.ms=9000000001 {options}",
+            f"broker --set log.retention.ms=9000000002 {options}",
+        ):
+            assert is_asked(cli, change)
+            assert cli.answering("y", "configs", "alter", *change.split()).code == 0
+        if obstacle == "acl":
+            cli.run("acls", "remove", *denial)
+        for kind, value in (("topic t", "9000000001"), ("broker", "9000000002")):
+            describe = partial(cli.run, "configs", "describe", *kind.split(), code=None)
+            wait_until(lambda: value in describe().out)  # noqa: B023
+
+
 def test_only_a_valid_change_of_the_retention_asks(cli: Commands) -> None:
     alter = "configs", "alter", "broker", "--set"
-    done = cli.answering("n", *alter, "log.retention.ms=9000000000")
+    done = cli.answering("n", *alter, "log.retention.ms=500000000")
     assert (done.code, "each topic that inherits it" in done.err) == (1, True)
-    assert cli.answering("n", *alter, "log.retention.ms=9000000000", "--validate-only").code == 0
+    assert cli.answering("n", *alter, "log.retention.ms=500000000", "--validate-only").code == 0
     assert "log.retention.ms" not in cli.run("configs", "describe", "broker").out
     done = cli.answering("n", *alter, "log.retention.ms=soon")
     assert (done.code, "Continue?" in done.err) == (1, False)

@@ -20,7 +20,7 @@ from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.terminal.confirmation import confirm, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
 from minikafka.operations import Survey, list_brokers
-from minikafka.operations.topic_changes import may_end_compaction
+from minikafka.operations.topic_changes import PROTECTED_TOPICS, may_end_compaction
 from minikafka.protocol.errors import ErrorCode
 from minikafka_client import (
     Admin,
@@ -142,15 +142,23 @@ async def _alter(survey: Survey, options: Namespace) -> None:
     if not (changes := _changes(options)):
         raise UsageError("nothing to change; specify --set, --delete, --append or --subtract")
     name = await _name(survey, options)
-    if options.kind == "topic" and may_end_compaction(changes) and not options.validate_only:
-        await confirm_protected([name], "Changing the cleanup.policy of", yes=options.yes)
-    admin, kind = survey.admin, _kind(options.kind)
-    may_ask = is_interactive() and not (options.yes or options.validate_only)
-    if may_ask and (deletions := await describe_deletions(admin, kind, name, changes)):
-        await confirm(deletions, yes=False)
-    await admin.alter_configs(kind, name, changes, validate_only=options.validate_only)
+    kind = _kind(options.kind)
+    if not options.validate_only:
+        await _confirm_deletions(survey, kind, name, changes, options)
+    await survey.admin.alter_configs(kind, name, changes, validate_only=options.validate_only)
     if options.json:
         print_json({"kind": options.kind, "name": name, "changed": sorted(changes)})
+
+
+async def _confirm_deletions(
+    survey: Survey, kind: ResourceType, name: str, changes: Changes, options: Namespace
+) -> None:
+    if kind is ResourceType.TOPIC and name in PROTECTED_TOPICS and may_end_compaction(changes):
+        await confirm_protected([name], "Changing the cleanup.policy of", yes=options.yes)
+    elif is_interactive() and not options.yes:
+        is_direct = options.bootstrap_controller is not None
+        if text := await describe_deletions(survey, kind, name, changes, to_controllers=is_direct):
+            await confirm(text, yes=False)
 
 
 def _kind(word: str) -> ResourceType:
