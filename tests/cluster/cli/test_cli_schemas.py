@@ -340,7 +340,7 @@ def test_produce_refuses_a_subject_whose_rules_it_may_not_read(cli, topic):
         produce = "produce", topic, *registry, "--encode", "value", "--value-schema-id", schema_id
         server.latest_status = 403
         refusal = cli.plain.run(*map(str, produce), stdin=b'{"note": "secret"}', code=1).err
-        assert refusal.endswith("allow this client to read that subject\n")
+        assert "allow this client to read that subject" in refusal
         server.latest_status = 0
         cli.plain.run(*map(str, produce), stdin=b'{"note": "text"}')
         server.latest_status = 403

@@ -224,7 +224,9 @@ def test_ending_halfway_restores_the_cluster(stage, cluster, name, last, is_busy
     else:
         reach(last + 1)
     client.post("what-if/end")
-    assert {each["state"] for each in client.get("cluster")["brokers"]} == {"up"}
+    assert "fenced" not in {each["state"] for each in client.get("cluster")["brokers"]}
+    # The page does not wait for a silent broker, so it shows its answer one reading later.
+    client.until(lambda page: {each["state"] for each in page["brokers"]} == {"up"}, "cluster")
 
 
 def test_min_isr(stage):

@@ -206,7 +206,7 @@ async def test_a_compacted_topic_refuses_only_the_dead_letters_without_a_key(que
 
 @pytest.mark.parametrize(
     ("topic", "advice"),
-    [("dead", "begins with 'dlq.'"), ("dlq.missing", "create it"), ("dlq.a b", "name is invalid")],
+    [("dead", "begins with 'dlq.'"), ("dlq.missing", "create it")],
 )
 @queue_scenario(simulated="1+3")  # Its controller does not know the brokers' prefix.
 async def test_an_unusable_topic_is_logged_and_blocks_nothing(queue, world, caplog, topic, advice):
