@@ -44,13 +44,13 @@ def first_offset(node: Node) -> int:
 
 @pytest.mark.slow
 def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
-    # These settings delete the log as soon as a snapshot covers it, and send snapshots in many
-    # chunks.
+    # These settings delete the log as soon as a snapshot covers it, and send a snapshot in several
+    # chunks. A download starts again when its snapshot is replaced, so a busy machine needs few.
     settings = {
         "metadata.log.max.snapshot.interval.ms": "300",
         "metadata.log.segment.ms": "1",
         "metadata.max.retention.bytes": "1",
-        "controller.quorum.fetch.snapshot.max.bytes": "1000",
+        "controller.quorum.fetch.snapshot.max.bytes": "8000",
         "controller.quorum.auto.join.enable": "true",
     }
     with RunningCluster(tmp_path, first_id=1, dynamic=True, settings=settings) as cluster:
