@@ -178,7 +178,7 @@ def test_a_change_that_cannot_be_compared_asks_and_is_made(tmp_path: Path, obsta
             cli.run("acls", "remove", *denial)
         for kind, value in (("topic t", "9000000001"), ("broker", "9000000002")):
             describe = partial(cli.run, "configs", "describe", *kind.split(), code=None)
-            wait_until(lambda: value in describe().out)  # noqa: B023
+            wait_until(lambda: value in describe().out)  # noqa: B023  # It is called in this iteration.
 
 
 def test_only_a_valid_change_of_the_retention_asks(cli: Commands) -> None:
