@@ -1,4 +1,7 @@
-"""A blocking share consumer's loops take records without a call, under the same rules."""
+"""A blocking share consumer's loops take records without a call, under the same rules.
+
+The tests compare lags, because the start offset that Kafka reports can be one write behind.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -66,7 +69,7 @@ def test_acknowledgements_are_sent_without_another_call(stage, is_explicit):
             start = 1
         else:
             start = read_into_an_offer(consumer, iter(consumer)).offset
-        wait_until(lambda: observer.backlog()[stage.partition].start_offset == start)
+        wait_until(lambda: observer.backlog()[stage.partition].lag == COUNT - start)
 
 
 @pytest.mark.usefixtures("long_offers")
@@ -76,7 +79,7 @@ def test_commit_and_close_include_earlier_acknowledgements(stage):
         for record in records[:10]:
             consumer.accept(record)
         consumer.commit()
-        assert consumer.backlog()[stage.partition].start_offset == 10
+        assert consumer.backlog()[stage.partition].lag == COUNT - 10
         consumer.reject(records[10])
         consumer.release(records[11])
         consumer.accept(records[11])
@@ -154,5 +157,5 @@ def test_threads_receive_each_record_once(stage):
     with worker(stage) as consumer, ThreadPoolExecutor(4) as pool:
         list(pool.map(work, range(4)))
         consumer.commit()
-        assert consumer.backlog()[stage.partition].start_offset == len(seen)
+        assert consumer.backlog()[stage.partition].lag == 0
     assert sorted(seen) == list(range(COUNT + 3000))
