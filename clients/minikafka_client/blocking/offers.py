@@ -77,12 +77,7 @@ class Offer:
 
     def settle(self) -> None:
         """Withdraw the remaining items, and move the lease to the last one that was taken."""
-        untaken_count = 0
-        # Each pop is atomic, so every item is either taken or withdrawn.
-        with suppress(IndexError):
-            while True:
-                self.items.pop()
-                untaken_count += 1
+        untaken_count = withdraw(self.items)
         end = (self._item_count - untaken_count) * self._step
         self._next_count = end if untaken_count else 2 * self._next_count
         if not end:
@@ -153,3 +148,14 @@ class Offers(ReadIterator[Offer]):
         self._on_exit.append(partial(reader.leases.leave_loop, lease))
         self._previous = Offer(self._runtime, lease, self._previous)
         return self._previous
+
+
+def withdraw(items: deque[Any]) -> int:
+    """Empty an offer from which threads may be taking items, and return how many were left."""
+    untaken_count = 0
+    # Each pop is atomic, so every item is either taken or withdrawn.
+    with suppress(IndexError):
+        while True:
+            items.pop()
+            untaken_count += 1
+    return untaken_count

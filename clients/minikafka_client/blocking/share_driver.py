@@ -9,12 +9,12 @@ the rules of that consumer apply unchanged.
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cached_property, partial
 from itertools import islice
 from typing import Any, Final
 
 from minikafka_client.blocking.client import Driver
+from minikafka_client.blocking.offers import withdraw
 from minikafka_client.fetched import ConsumerRecord
 from minikafka_client.share import ShareConsumer
 from minikafka_client.share.batches import AcknowledgeType
@@ -117,12 +117,7 @@ class ShareDriver(Driver[ShareConsumer[Any, Any]]):
             self._reader.acknowledge_at(*self._acknowledgements.popleft())
 
     def _withdraw_offer(self) -> None:
-        untaken_count = 0
-        # Each pop is atomic, so every record is either taken or withdrawn.
-        with suppress(IndexError):
-            while True:
-                self._offered.pop()
-                untaken_count += 1
+        untaken_count = withdraw(self._offered)
         taken_count, self._offered_count = self._offered_count - untaken_count, 0
         self._reader.note_yielded(taken_count)
         self._next_count = max(2 * taken_count + 1, 0 if untaken_count else self._next_count)
