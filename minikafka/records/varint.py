@@ -76,12 +76,11 @@ def _encode(number: int) -> bytes:
     return bytes(out)
 
 
-_TABLE_BELOW = 1024
-TABLE = [bytes((2 * number,)) for number in range(64)] + [
-    bytes((2 * number & 0x7F | 0x80, number >> 6)) for number in range(64, _TABLE_BELOW)
-]
-"""The precomputed varint encodings of the numbers 0 to 1023."""
-_FIRST_BYTES = [encoded[:1] for encoded in TABLE[64:128]]
+_BYTES = [bytes((byte,)) for byte in range(256)]
+_FIRST_BYTES = _BYTES[0x80::2]
+TABLE = _BYTES[:0x80:2] + [first + last for last in _BYTES[1:0x80] for first in _FIRST_BYTES]
+"""The precomputed varints of one or two bytes, which encode the numbers 0 to 8,191."""
+_TABLE_BELOW = len(TABLE)
 NULL_LENGTH = _encode(-1)
 
 
