@@ -63,11 +63,17 @@ async def test_prefetch_brings_evicted_data_back(cold: LocalFile) -> None:
 
 
 @pytest.mark.usefixtures("any_build")
-async def test_small_reads_do_not_wait_for_evicted_data(cold: LocalFile) -> None:
-    # `RWF_NOWAIT` starts a read in the background, which a fast device can finish during the call.
-    positions = range(0, len(DATA), len(DATA) // 8)
-    assert b"" in [cold.pread_cached(300, at) for at in positions[::2]]
-    assert False in [cold.is_cached(at, 300) for at in positions[1::2]]
+async def test_small_reads_do_not_wait_for_evicted_data(cold: LocalFile, monkeypatch) -> None:
+    def slow_device(fd: int, buffers: Sequence[bytearray], position: int, flags: int) -> int:
+        # `RWF_NOWAIT` starts a read in the background, which a fast device finishes in the call.
+        if flags == 8:
+            raise BlockingIOError
+        return preadv(fd, buffers, position, flags)
+
+    preadv = os.preadv
+    monkeypatch.setattr(os, "preadv", slow_device)
+    assert cold.pread_cached(300, 5) == b""
+    assert not cold.is_cached(5, 300)
 
 
 async def test_device_is_read_even_without_direct_io(cold: LocalFile, monkeypatch) -> None:

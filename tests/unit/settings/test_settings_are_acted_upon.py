@@ -71,8 +71,9 @@ def keys_read_outside() -> set[str]:
     """Return the attribute names of keys that code outside `settings` and the tools reads."""
     read: set[str] = set()
     for path in PACKAGE.rglob("*.py"):
-        # The CLI has client settings with the same names, and the console also shows Kafka's.
-        if not {"settings", "cli", "console"}.intersection(path.relative_to(PACKAGE).parts):
+        # The CLI has client settings with the same names, and the tools also explain Kafka's.
+        tools = {"cli", "console", "operations"}
+        if not {"settings", *tools}.intersection(path.relative_to(PACKAGE).parts):
             source = path.read_text(encoding="utf-8")
             read.update(re.findall(r"settings\.(\w+)", source))
             read.update(key.replace(".", "_") for key in re.findall(r'"([a-z0-9.]+)"', source))
