@@ -42,7 +42,9 @@ def effects(now: _Values, key: str, value: str | None, replicas: int = 1) -> Ite
     `now` holds the topic's current configs, and `replicas` is its lowest replication factor.
     """
     policy = set(parse_list(now[_POLICY] or ""))
-    if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policy:
+    # Compaction applies the age limit to the records that have no key.
+    only_keyless = key == _AGE and policy == {"compact"}
+    if key in _NEEDED_POLICY and _NEEDED_POLICY[key] not in policy and not only_keyless:
         yield Effect(
             f"This has no effect and deletes nothing, because the topic's {_POLICY} does not "
             f"include {_NEEDED_POLICY[key]}."
@@ -58,7 +60,7 @@ def effects(now: _Values, key: str, value: str | None, replicas: int = 1) -> Ite
         if policy == {"delete"} and new > policy and int(now[_AGE] or -1) >= 0:
             yield _IMPORTS
     elif key in _LIMITS and re.fullmatch(r"-1|\+?[0-9]{1,19}", value.strip()):
-        yield _of_limit(key, int(now[key] or -1), int(value))
+        yield _of_limit(key, int(now[key] or -1), int(value), only_keyless=only_keyless)
     elif key == "min.insync.replicas" and int(value) > replicas:
         yield Effect(
             f"The topic has only {counted(replicas, 'replica')}, so the minimum acts as "
@@ -67,18 +69,24 @@ def effects(now: _Values, key: str, value: str | None, replicas: int = 1) -> Ite
         )
 
 
-def _of_limit(key: str, old: int, new: int) -> Effect:
+def _of_limit(key: str, old: int, new: int, *, only_keyless: bool) -> Effect:
     is_age = key == _AGE
     if new < 0:
         return Effect(f"Records will not be deleted for their {'age' if is_age else 'total size'}.")
-    if not 0 <= old <= new:
-        which = "with timestamps older than that" if is_age else "beyond that size in a partition"
+    if 0 <= old <= new:
+        return Effect("The limit does not shrink, so this deletes no further records.")
+    if only_keyless:
         return Effect(
-            f"Records {which} can be deleted within minutes, in whole segments, even if they are "
-            "unread.",
+            "If the topic has records without a key from before it was compacted, compaction can "
+            "delete those with timestamps older than that. Records with a key are not affected.",
             True,
         )
-    return Effect("The limit does not shrink, so this deletes no further records.")
+    which = "with timestamps older than that" if is_age else "beyond that size in a partition"
+    return Effect(
+        f"Records {which} can be deleted within minutes, in whole segments, even if they are "
+        "unread.",
+        True,
+    )
 
 
 def _of_policy(now: _Values, old: set[str], new: set[str]) -> Iterator[Effect]:

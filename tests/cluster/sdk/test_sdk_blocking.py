@@ -1,6 +1,7 @@
 """The blocking clients within one process."""
 
 import _thread
+import asyncio
 import inspect
 import signal
 import sys
@@ -279,6 +280,7 @@ def test_clients_share_a_schema_registry(stage):
             producer.send_many(stage.topic, [2, 3])
         with stage.member(value_deserializer=AvroDeserializer(registry)) as consumer:
             assert [each.value for each in islice(consumer, 3)] == [1, 2, 3]
+        asyncio.run(registry.close())  # Its periodic checks would outlive this test.
 
 
 def test_a_share_consumer_accepts_only_the_records_that_the_loop_has_passed(stage):

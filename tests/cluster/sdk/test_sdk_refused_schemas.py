@@ -38,6 +38,7 @@ async def test_each_send_is_refused(shared_broker, is_blocking, rules, value, er
     topic = await new_topic(shared_broker, 1)
     with standing_in_thread() as server:
         server.add(f"{topic}-value", PAYMENT)["ruleSet"] = {"domainRules": rules}
-        serializer = AvroSerializer(SchemaRegistry(server.url), PAYMENT)
-        await (asyncio.to_thread(send_blocking) if is_blocking else send())
+        async with SchemaRegistry(server.url) as registry:
+            serializer = AvroSerializer(registry, PAYMENT)
+            await (asyncio.to_thread(send_blocking) if is_blocking else send())
     assert await committed_values(shared_broker, topic) == []

@@ -24,9 +24,10 @@ both_producers = pytest.mark.parametrize("is_blocking", [False, True])
 
 
 @pytest.fixture
-def registry():
+async def registry():
     with standing_in_thread() as server:
-        yield SchemaRegistry(server.url)
+        async with SchemaRegistry(server.url) as client:
+            yield client
 
 
 async def stored(broker, topic, **options):

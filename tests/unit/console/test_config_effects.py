@@ -11,7 +11,10 @@ from minikafka.server.settings.topic import TopicSettings
 @pytest.mark.parametrize(
     ("policy", "key", "value", "words", "deletes"),
     [
-        ("compact", "retention.ms", "1000", "no effect", False),
+        ("compact", "retention.ms", "1000", "without a key", True),
+        ("compact", "retention.ms", "9000", "no further records", False),
+        ("compact", "retention.bytes", "1", "no effect", False),
+        ("", "retention.ms", "1000", "no effect", False),
         ("", "retention.bytes", "1", "no effect", False),
         ("delete", "min.compaction.lag.ms", "1", "no effect", False),
         ("delete", "local.retention.ms", "1", "tiered storage", False),

@@ -8,7 +8,8 @@ from typing import Final
 from minikafka.operations import Survey, list_brokers
 from minikafka.operations.config_defaults import inherited_value
 from minikafka.operations.config_effects import effects
-from minikafka.server.settings.kinds import parse_list
+from minikafka.server.settings.alter import apply_operations
+from minikafka.server.settings.topic import TopicSettings
 from minikafka_client import ClientError, ConfigEntry, ConfigOperation, ConfigSource, ResourceType
 
 type Changes = Mapping[str, tuple[ConfigOperation, str] | None]
@@ -94,16 +95,14 @@ async def _new(
     describe_broker: Callable[[], Awaitable[_Entries]],
 ) -> str | None:
     """Return the value that a config will have, or None if that is an unknown default."""
-    # The only list is the policy. Its edits start from "delete", and not from an inherited value.
-    stored = next((value for _, value, source in entry.synonyms if source is own), "delete")
     match changes.get(entry.name, "unchanged"):
         case None if entry.source is own or entry.value is None:
             return await inherited_value(entry, describe_broker, own)
-        case ConfigOperation.SET, value:
-            return value
-        case ConfigOperation.APPEND, value:
-            return ",".join([*parse_list(stored or ""), value])
-        case ConfigOperation.SUBTRACT, value:
-            return ",".join(set(parse_list(stored or "")) - set(parse_list(value)))
+        case operation, value:
+            key = entry.name.removeprefix("log.")  # A broker's key has the type of the topic's.
+            held = next((text for _, text, source in entry.synonyms if source is own), None)
+            stored = {} if held is None else {key: held}
+            alteration = key, operation, value
+            return apply_operations(stored, [alteration], TopicSettings.declarations)[key]
         case _:
             return entry.value

@@ -125,6 +125,21 @@ async def test_record_of_another_type_raises_or_warns(
     assert ["pass registry=" in each.message for each in caplog.records] == [True]
 
 
+async def test_a_reordered_file_is_read_by_the_writers_positions(
+    server: StandIn, registry: SchemaRegistry
+) -> None:
+    server.add("t-value", TEXT, "PROTOBUF")  # Unlike the classes' file, this has Refund first.
+    order, refund = [
+        await write(ProtobufSerializer(registry, kind, use_latest_version=True), kind(id=1))
+        for kind in (Order, Refund)
+    ]
+    assert await read(ProtobufDeserializer(Order, registry=registry), order) == Order(id=1)
+    with pytest.raises(ValueError, match=r"expected shop\.Order, not shop\.Refund"):
+        await read(ProtobufDeserializer(Order, registry=registry), refund)
+    # Without a registry, the position is right for Order in the reader's file.
+    assert [ProtobufDeserializer(Order)(each) for each in (order, refund)] == [Order(id=1)] * 2
+
+
 @pytest.mark.parametrize("payload", [b"", b"\1", b"\2\1", b"\x7e\0", b"\xff" * 6])
 def test_malformed_message_indexes_raise(payload: bytes) -> None:
     with pytest.raises(ValueError, match="not written by a Protobuf serializer"):

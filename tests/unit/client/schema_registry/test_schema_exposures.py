@@ -74,10 +74,10 @@ async def test_only_confluents_serializer_runs_the_rules(server, registry, statu
 
 @shows(
     "Fields that a schema wants encrypted",
-    "A running producer does not notice a rule that you add later,",
-    "so restart its program.",
+    "A running producer needs up to a minute to notice a new rule,",
+    "Stop them before you add the rule.",
 )
-async def test_a_running_producer_misses_a_new_rule(server, registry):
+async def test_a_running_producer_misses_a_new_rule_at_first(server, registry):
     serializer = AvroSerializer(registry, '"string"')
     running = await serializer.bind(serializers.SerializationContext("t", "value"))
     server.add("t-value", USER)["ruleSet"] = {"domainRules": [RULE]}
