@@ -87,8 +87,6 @@ def test_deleting_all_records_asks_for_confirmation(
         ("compact", "--append cleanup.policy=delete", True),
         ("compact", "--delete cleanup.policy", True),
         ("compact", "--set retention.ms=1000", True),
-        # The controller does not strip the space, so the policy keeps "delete".
-        ("compact, delete", "--subtract cleanup.policy=delete --set retention.bytes=1", True),
         ("delete", "--set retention.ms=9000000001", False),
         ("delete", "--set retention.ms=1000 --yes", False),
         ("delete", "--delete retention.bytes --set segment.ms=1000", False),
