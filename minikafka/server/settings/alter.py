@@ -101,8 +101,9 @@ def _with_elements(
         text = f"Can't {name} to key {key} because its type is not LIST."
         raise SettingError(key, value, "SET or DELETE", text)
     held = current.get(key, declared.default_text) or ""
-    elements = held.split(",") if held else []
-    given = Counter(value.split(","))
+    # Kafka compares the elements with their spaces, so it finds no "b" in "a, b".
+    elements = list(map(str.strip, held.split(","))) if held.strip() else []
+    given = Counter(map(str.strip, value.split(",")))
     if operation == Operation.APPEND:
         present = set(elements)
         return ",".join(elements + [each for each in given if each not in present])

@@ -92,6 +92,7 @@ def test_deleting_all_records_asks_for_confirmation(
         ("delete", "--delete retention.bytes --set segment.ms=1000", False),
         ("compact", "--set cleanup.policy=delete --set retention.ms=-1", False),
         ("compact,delete", "--subtract cleanup.policy=delete", False),
+        ("compact, delete", "--subtract cleanup.policy=delete --set retention.bytes=1", False),
     ],
 )
 def test_a_config_that_can_delete_records_asks_only_on_a_terminal(
