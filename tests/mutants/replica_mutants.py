@@ -12,6 +12,7 @@ from minikafka.sim.combined.leader_changes import (
     HANDS_OVER,
     NOT_RENEWED,
     REFUSES_ACKS_1,
+    REJOINS_WITHOUT,
     STAYS_DELETED,
 )
 
@@ -28,7 +29,14 @@ def forget_eligible_replicas(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(records_deletion, "_unaware_candidates", lambda *_: [])
 
 
+def admit_with_deleted_records(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Partition, "deleted_below", property(lambda _: 0, lambda *_: None))
+
+
 MUTANTS = {
+    "replica rejoins with deleted records": mutant(
+        admit_with_deleted_records, SAFEGUARDS, REJOINS_WITHOUT, topology="3"
+    ),
     "deletion ignores an eligible replica": mutant(
         forget_eligible_replicas, SAFEGUARDS, STAYS_DELETED, topology="3"
     ),

@@ -1,8 +1,8 @@
 """Restarts, isolates and moves replicas in the ways in which Apache Kafka's defaults lose records.
 
 These losses are allowed only on nodes that emulate Kafka (docs/reference/emulating-kafka.md). A
-move must not renew the retention on any node. The part runs when the faults are over, so the
-followers are healthy.
+move must not renew the retention on any node, and no replica may rejoin the ISR with deleted
+records. The part runs when the faults are over, so the followers are healthy.
 """
 
 import asyncio
@@ -14,6 +14,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.messages import produce
 from minikafka.records.builder import build_batch
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
+from minikafka.sim.cluster.watcher import partitions_of
 from minikafka.sim.combined.doubt import isolated
 from minikafka.sim.combined.file_actions import stopped
 from minikafka.sim.combined.safeguards import PART
@@ -27,6 +28,7 @@ HANDS_OVER: Final = "a planned change of leader loses no record with acks=1"
 REFUSES_ACKS_1: Final = "an isolated leader stops acknowledging acks=1"
 NOT_RENEWED: Final = "a move does not renew the retention of a partition's records"
 STAYS_DELETED: Final = "no deletion succeeds while an eligible leader replica has the records"
+REJOINS_WITHOUT: Final = "a replica rejoins the ISR only without the records that were deleted"
 BRANCHES: Final = tuple(
     f"{each} {end}"
     for each in ("record at a handover", "record in an isolation", "deletion")
@@ -58,6 +60,7 @@ class LeaderChanges(Part):
                 self._isolate_a_leader,
                 self._delete_behind_a_replica,
                 self._move_a_replica,
+                self._rejoin_after_a_deletion,
             ):
                 await self._until_recovered()
                 await scene(client)
@@ -143,6 +146,29 @@ class LeaderChanges(Part):
             await asyncio.sleep(1.5 + settings.log_retention_check_interval_ms / 1000)
             start = (await admin.list_offsets({where: EARLIEST}))[where].offset
         world.findings.require(start > 0, NOT_RENEWED, "the expired record is still stored")
+
+    async def _rejoin_after_a_deletion(self, client: ProtocolClient) -> None:
+        """Delete a record while a follower is away, and watch that follower return."""
+        world, where = self._world, TopicPartition("rejoined", 0)
+        await self._create(client, where.topic, world.brokers[:3], {"min.insync.replicas": "1"})
+        await self._until_recovered()
+        leader = client.leader_of(Route(*where))
+        follower = min(set(world.brokers[:3]) - {leader})
+        async with stopped(world, [follower]), Admin(world.cluster.nodes[leader].address) as admin:
+            await admin.delete_records({where: 1})
+        await world.cluster.until(
+            RECOVERY_TIMEOUT_S,
+            lambda: (
+                ""
+                if follower in world.image.topics[where.topic].partitions[0].isr
+                else "the replica does not rejoin"
+            ),
+        )
+        broker = world.cluster.nodes[follower].broker
+        for replica in partitions_of(broker) if broker else ():
+            if replica.topic == where.topic:
+                start = replica.log.log_start_offset
+                world.findings.require(start == 1, REJOINS_WITHOUT, f"its log starts at {start}")
 
     def _produce(
         self, topic: str, value: bytes, acks: int = 1, timeout_ms: int = _TIMEOUT_MS

@@ -57,11 +57,11 @@ async def delete_records(world: World, random: Random) -> None:
         await admin.delete_records({where: offset})
     world.log_event(f"{log.name} is deleted below offset {offset}")
     world.findings.reach("records deleted")
-    # The leader does not wait for a fenced replica, which may become the leader before a fetch
-    # response has told it the new start. It reports only one that is eligible, unlike Kafka.
+    # The leader does not wait for a fenced replica. That replica undoes the deletion if it is
+    # elected uncleanly, or if it is eligible and the leader does not report that, as in Kafka.
     partition = world.image.topics[where.topic].partitions[where.partition]
-    eligible = () if world.emulates_kafka else partition.elr
-    if {*partition.isr, *eligible} == {*partition.replicas}:
+    may_be_undone = world.emulates_kafka or "unclean elections" in world.parts
+    if not may_be_undone or {*partition.isr} == {*partition.replicas}:
         log.deletion_confirmed = max(log.deletion_confirmed, offset)
 
 

@@ -1,6 +1,7 @@
 """DeleteRecords succeeds only if no replica that can be elected now still has the records."""
 
 import asyncio
+import errno
 
 import pytest
 from harness.promises import shows
@@ -11,15 +12,20 @@ from simulation.replication.test_documented_losses import (
     begin,
     restart_with,
     until_in_sync,
+    write,
 )
 from simulation.sdk_world import simulated
 from simulation.stopped_cluster import until
 from simulation.tools.test_moving_replicas import run
 from simulation.tools.test_unclean_elections import partition, start
 
+from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.replication.partition import Partition
+from minikafka.sim.cluster.watcher import directories_of
+from minikafka_client import Admin, ClientError, TopicPartition
 
 DELETE = "topics delete-records t"
+FIRST = TopicPartition("t", 0)
 
 
 async def stop(world, broker_id):
@@ -36,6 +42,7 @@ async def fail_over_to_broker_2(world):
     await until_in_sync(world)
 
 
+@shows("Deleted records return")
 @pytest.mark.parametrize("settings", [{}, EMULATE], ids=["default", "emulated"])
 @simulated("1+3", SAFE)
 async def test_a_deletion_that_an_election_can_undo_is_reported(world, caplog, settings):
@@ -56,6 +63,7 @@ async def test_a_deletion_that_an_election_can_undo_is_reported(world, caplog, s
     assert await world.stored() == OLD
 
 
+@shows("Deleted records return", "Repeat the deletion when all replicas are running.")
 @simulated("1+3", SAFE)
 async def test_a_repeated_deletion_lasts(world):
     await begin(world, [1, 2])
@@ -78,25 +86,101 @@ async def test_an_absent_replica_that_cannot_be_elected_stops_no_deletion(world)
     assert await world.stored() == []
 
 
-@shows("Deleted records return", "Delete records while all replicas are running.")
-@pytest.mark.parametrize("is_absent", [True, False])
+@shows("Deleted records return")
 @simulated("1+3", SAFE)
-async def test_a_replica_can_rejoin_before_it_learns_of_a_deletion(world, monkeypatch, is_absent):
-    follower_fetched = Partition.follower_fetched
+async def test_an_unclean_election_undoes_a_deletion(world):
+    await begin(world, [1, 2])
+    async with Admin(world.bootstrap) as admin:
+        await admin.alter_configs("topic", "t", {"min.insync.replicas": "1"})
+    await stop(world, 2)
+    assert await run(world, DELETE) == []
+    await stop(world, 1)
+    await start(world, 2)
+    async with Admin(world.bootstrap) as admin:
+        await admin.elect_leaders([FIRST], unclean=True)
+    assert await world.stored() == OLD
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+@simulated("1+3", SAFE)
+async def test_a_replica_rejoins_only_after_it_has_applied_a_deletion(
+    world, monkeypatch, has_new_leader
+):
+    follower_fetched, lost = Partition.follower_fetched, []
 
     def lose_the_response(leader, replica_id, *arguments, **options):
-        if replica_id == 2:
-            world.network.cut("b1", "b2", both=False)
+        if replica_id == 3 and not lost:
+            lost.append(f"b{leader.node_id}")
+            world.network.cut(lost[0], "b3", both=False)
         return follower_fetched(leader, replica_id, *arguments, **options)
 
     await begin(world)
-    if not is_absent:
-        assert await run(world, DELETE) == []
-    await stop(world, 2)
+    await stop(world, 3)
     assert await run(world, DELETE) == []
+    if has_new_leader:
+        await fail_over(world)
     monkeypatch.setattr(Partition, "follower_fetched", lose_the_response)
-    await start(world, 2)
+    await start(world, 3)
+    await until(lambda: lost)
+    await asyncio.sleep(5)
+    assert 3 not in partition(world).isr
+    world.network.heal(lost[0], "b3", both=False)
     await until_in_sync(world)
-    world.nodes[1].crash(power=False)
-    await until(lambda: partition(world).leader == 2)
-    assert await world.stored() == (OLD if is_absent else [])
+    world.nodes[3].crash(power=True)
+    await start(world, 3)
+    await until_in_sync(world)
+    await stop(world, 1)
+    await stop(world, 2)
+    assert partition(world).leader == 3
+    assert await world.stored() == []
+
+
+async def fail_over(world):
+    await stop(world, 1)
+    await start(world, 1)
+    await until(lambda: sorted(partition(world).isr) == [1, 2])
+    assert partition(world).leader == 2
+
+
+@simulated("1+3", SAFE)
+async def test_a_replica_rejoins_although_the_start_moves_before_each_fetch(world, monkeypatch):
+    follower_fetched = Partition.follower_fetched
+
+    def expire_a_record(leader, replica_id, *arguments, **options):
+        if replica_id == 3:
+            leader.log.advance_log_start(min(leader.log.log_start_offset + 1, 100))
+        return follower_fetched(leader, replica_id, *arguments, **options)
+
+    await begin(world)
+    await write(world, [b"new"] * 100)
+    await stop(world, 3)
+    assert await run(world, f"{DELETE} --before 1") == []
+    monkeypatch.setattr(Partition, "follower_fetched", expire_a_record)
+    await start(world, 3)
+    await until_in_sync(world)
+    monkeypatch.undo()
+    assert await world.stored()
+
+
+@simulated("1+3", SAFE)
+async def test_a_follower_saves_its_start_before_it_confirms_it_to_a_new_leader(world, monkeypatch):
+    """The follower's first attempt to save the start is still failing when the leader changes."""
+    write_starts = DirectoryCheckpoints.write_log_start_offsets
+    await begin(world)
+    (failing,) = (each.checkpoints for each in directories_of(world.nodes[3].broker))
+
+    async def lack_descriptors(checkpoints):
+        if checkpoints is failing:
+            raise OSError(errno.EMFILE, "Too many open files")
+        await write_starts(checkpoints)
+
+    monkeypatch.setattr(DirectoryCheckpoints, "write_log_start_offsets", lack_descriptors)
+    async with Admin(world.bootstrap) as admin:
+        with pytest.raises(ClientError):
+            await admin.delete_records({FIRST: 1}, timeout_ms=1000)
+        await stop(world, 1)
+        with pytest.raises(ClientError):
+            await admin.delete_records({FIRST: 1}, timeout_ms=1000)
+        monkeypatch.undo()
+        await admin.delete_records({FIRST: 1})
+    assert failing.log_starts.durable["t", 0] == 1

@@ -67,6 +67,10 @@ class Follower:
         """
         self.last_caught_up_ms = self.last_fetch_ms = NEVER_MS
 
+    def has_deleted_below(self, offset: int) -> bool:
+        """Return whether the follower is known to have no record below `offset`."""
+        return max(self.log_start_offset, 0) >= offset
+
     def is_caught_up(self, leader_end_offset: int, now_ms: int, lag_max_ms: int) -> bool:
         """Return whether the follower has all records now, or had them within the last
         `lag_max_ms`.

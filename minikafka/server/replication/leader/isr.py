@@ -92,14 +92,20 @@ def caught_up_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> fr
     and its broker must be active with the current broker epoch. A follower that lacks records and
     has not fetched for `lag_max_ms` is excluded, because it was removed for that reason. It may
     still be at the high watermark if another follower is holding the high watermark back.
+
+    Unlike in Kafka, a follower must also have applied the deletions that it has missed, or its
+    election would bring those records back. It need not have the leader's current log start, which
+    retention or further deletions could move before each of its fetches.
     """
     end_offset = partition.log.log_end_offset
     least = max(partition.high_watermark, partition.epoch_start_offset)
+    deleted_below = min(partition.deleted_below, partition.log.log_start_offset)
     return frozenset(
         follower.replica_id
         for follower in partition.followers.values()
         if follower.replica_id not in partition.isr
         and follower.log_end_offset >= least
+        and follower.has_deleted_below(deleted_below)
         and (follower.log_end_offset == end_offset or now_ms - follower.last_fetch_ms <= lag_max_ms)
         and partition.is_eligible(follower.replica_id, follower.broker_epoch)
     )
