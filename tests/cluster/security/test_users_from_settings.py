@@ -125,6 +125,33 @@ def test_guide_locks_out_the_users_of_bitnamis_variables(tmp_path):
         wait_for("KAFKA_CLIENT_PASSWORDS: must be set")
 
 
+def test_broker_warns_of_users_that_have_left_its_list(tmp_path):
+    port, log, warning = free_port(), tmp_path / "log", "does not list them"
+    shared = {
+        "KAFKA_CFG_LOG_DIRS": tmp_path / "data",
+        "KAFKA_CFG_LISTENERS": f"SASL_PLAINTEXT://127.0.0.1:{port}",
+        "KAFKA_CFG_SECURITY_INTER_BROKER_PROTOCOL": "SASL_PLAINTEXT",
+    }
+    old = {"KAFKA_CLIENT_USERS": "admin,gone,kept", "KAFKA_CLIENT_PASSWORDS": "a,g,k"}
+    new = {"KAFKA_CLIENT_USERS": "admin", "KAFKA_CLIENT_PASSWORDS": "a"}
+    admin = logged_in(f"127.0.0.1:{port}", "admin", "a")
+    with started(log, shared | old) as wait_for:
+        wait_for(STARTED)
+        wait_until(lambda: accepting(port, "admin", "a") == EVERY)
+        admin.run("users", "set", "own", stdin=b"o\n")
+        assert warning not in log.read_text()
+    with started(log, shared | new) as wait_for:
+        wait_for(STARTED)
+        assert f"{warning}: gone, kept. " in log.read_text()
+        admin.run("users", "delete", "gone")
+        admin.run("users", "set", "kept", stdin=b"k\n")
+    with started(log, shared | new) as wait_for:
+        wait_for(STARTED)
+        assert warning not in log.read_text()
+        assert accepting(port, "gone", "g") == []
+        assert accepting(port, "kept", "k") == [SHA_256, SHA_512]
+
+
 def test_default_user_is_refused_while_the_variables_omit_it(tmp_path):
     port, quorum = free_port(), free_port()
     defaults = {

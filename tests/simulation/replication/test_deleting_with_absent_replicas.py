@@ -22,7 +22,7 @@ from simulation.tools.test_unclean_elections import partition, start
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.watcher import directories_of
-from minikafka_client import Admin, ClientError, TopicPartition
+from minikafka_client import Admin, ClientError, ResourceType, TopicPartition
 
 DELETE = "topics delete-records t"
 FIRST = TopicPartition("t", 0)
@@ -91,7 +91,7 @@ async def test_an_absent_replica_that_cannot_be_elected_stops_no_deletion(world)
 async def test_an_unclean_election_undoes_a_deletion(world):
     await begin(world, [1, 2])
     async with Admin(world.bootstrap) as admin:
-        await admin.alter_configs("topic", "t", {"min.insync.replicas": "1"})
+        await admin.alter_configs(ResourceType.TOPIC, "t", {"min.insync.replicas": "1"})
     await stop(world, 2)
     assert await run(world, DELETE) == []
     await stop(world, 1)
@@ -127,6 +127,7 @@ async def test_a_replica_rejoins_only_after_it_has_applied_a_deletion(
     world.network.heal(lost[0], "b3", both=False)
     await until_in_sync(world)
     world.nodes[3].crash(power=True)
+    await until(lambda: 3 not in partition(world).isr, 60)
     await start(world, 3)
     await until_in_sync(world)
     await stop(world, 1)
@@ -159,7 +160,7 @@ async def test_a_replica_rejoins_although_the_start_moves_before_each_fetch(worl
     await start(world, 3)
     await until_in_sync(world)
     monkeypatch.undo()
-    assert await world.stored()
+    assert len(await world.stored()) > 50  # The start was still moving.
 
 
 @simulated("1+3", SAFE)
