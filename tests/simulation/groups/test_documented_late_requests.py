@@ -104,12 +104,10 @@ async def test_a_commit_on_an_older_connection_that_stays_open_is_stored(world):
 
 
 @shows("A coordinator is cut off", "Start the workers a minute after such a command.")
-@pytest.mark.parametrize(("moves_back", "waits"), [(False, False), (True, False), (True, True)])
+@pytest.mark.parametrize("waits", [False, True])
 @pytest.mark.parametrize("command", ["reset", "deletion"])
 @simulated("1+3", QUEUES)
-async def test_a_late_change_of_a_queue_passes_only_if_its_sender_is_the_coordinator_again(
-    world, command, moves_back, waits
-):
+async def test_a_cut_off_coordinator_changes_the_state_of_a_running_queue(world, command, waits):
     """Broker 1 coordinates the group until broker 2 takes over, and broker 3 has its state."""
     await world.create([3])
     async with Admin(world.bootstrap) as admin, Producer(world.bootstrap) as producer:
@@ -128,19 +126,15 @@ async def test_a_late_change_of_a_queue_passes_only_if_its_sender_is_the_coordin
             change = admin.delete_share_group_offsets("g", ["t"], timeout_ms=1000)
         with pytest.raises(Timeout):
             await change
-        offsets = TopicPartition(CONSUMER_OFFSETS_TOPIC, 0)
-        await admin.alter_partition_reassignments({offsets: [2]})
+        await admin.alter_partition_reassignments({TopicPartition(CONSUMER_OFFSETS_TOPIC, 0): [2]})
         await asyncio.sleep(60 if waits else 2)
         await producer.send("t", b"new")
         assert await work(world) == [b"new"]
 
-        if moves_back:
-            await admin.alter_partition_reassignments({offsets: [1]})
-            await asyncio.sleep(2)
         world.network.heal("b1", "b3", both=False)
         await asyncio.sleep(1)
         await producer.send("t", b"newest")
         late = {"reset": [b"new", b"newest"], "deletion": []}[command]
-        assert await work(world) == (late if moves_back and not waits else [b"newest"])
+        assert await work(world) == ([b"newest"] if waits else late)
         await admin.alter_share_group_offsets("g", {FIRST: 2})
         assert await work(world) == [b"newest"]

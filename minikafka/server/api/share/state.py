@@ -8,13 +8,9 @@ ReadShareGroupStateSummary v1 add the count of completed deliveries, from which 
 
 from __future__ import annotations
 
-import re
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from minikafka.channel.identity import BROKER_CLIENT
-from minikafka.protocol.apis import ApiKey
-from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages import delete_share_group_state as delete
 from minikafka.protocol.messages import initialize_share_group_state as initialize
 from minikafka.protocol.messages import read_share_group_state as read
@@ -30,19 +26,13 @@ from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.caller import THIS_NODE
 from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
+    from minikafka.protocol.errors import KafkaError
     from minikafka.protocol.types import Message
     from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
     from minikafka.server.coordinators.share.coordinator_shard import ShareCoordinatorShard
-
-_OF_GROUP_COORDINATOR: Final = (
-    ApiKey.INITIALIZE_SHARE_GROUP_STATE,
-    ApiKey.DELETE_SHARE_GROUP_STATE,
-)
-_BROKER_CLIENT: Final = re.compile(BROKER_CLIENT.format("([0-9]{1,10})"))
 
 
 def refuse(context: RequestContext, request: StateRequest, error: KafkaError) -> Message:
@@ -62,8 +52,6 @@ def share_group_state(context: RequestContext, request: StateRequest) -> Message
     api = STATE_APIS[context.api_key]
     if not request.group_id:
         return api.response()
-    if context.api_key in _OF_GROUP_COORDINATOR:
-        _require_group_coordinator(context, request.group_id)
     asked = [
         (SharePartitionKey(request.group_id, topic.topic_id, data.partition), data)
         for topic in request.topics
@@ -77,26 +65,6 @@ def share_group_state(context: RequestContext, request: StateRequest) -> Message
         decide = partial(_decide, key, data, waiter)
         context.services.share_coordinators.write(key.coordinator_key, waiter, decide)
     return None
-
-
-def _require_group_coordinator(context: RequestContext, group_id: str) -> None:
-    """Raise COORDINATOR_NOT_AVAILABLE if the sender does not coordinate the group any more.
-
-    Its request could undo what the group has done under the next coordinator. The sender retries,
-    in case this broker's metadata is outdated. Kafka's client ids are not recognized.
-    """
-    services = context.services
-    if found := _BROKER_CLIENT.fullmatch(context.client_id or ""):
-        sender = int(found[1])
-    elif context.caller is THIS_NODE:
-        sender = services.node_id
-    else:
-        return
-    index = services.groups.partition_for(group_id)
-    offsets = None if index is None else services.image.partition(services.groups.topic, index)
-    if offsets is not None and offsets.leader != sender:
-        text = f"Broker {sender} is not the coordinator of the group {group_id}."
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, text)
 
 
 def _decide(
