@@ -104,7 +104,7 @@ class KitOutbox(KitDriver, Outbox):
         timestamp_ms: int | None,
         observer: Callable[[Delivery, object], None] | None = None,
     ) -> None:
-        poster = self.note_poster() if observer is None else self._caller()
+        poster = self.note_poster(has_future=observer is not None)
         send = partial(
             sender.send,
             topic,

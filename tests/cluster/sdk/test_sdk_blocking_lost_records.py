@@ -1,6 +1,8 @@
 """A blocking producer raises for the failed records that its program has not heard of."""
 
 import asyncio
+import gc
+import weakref
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import nullcontext
 
@@ -81,6 +83,20 @@ async def test_a_tasks_later_flush_covers_its_children(stage, producer, method):
         await asyncio.to_thread(producer.flush)
     with pytest.raises(RecordsLost):
         producer.flush()
+
+
+@pytest.mark.parametrize("method", ["post", "submit"])
+@pytest.mark.parametrize("on_undelivered", [None, print])
+async def test_a_pending_record_does_not_keep_its_task(stage, on_undelivered, method):
+    async def write():
+        getattr(producer, method)(stage.topic, b"visit")
+
+    with Producer(stage.bootstrap, linger_ms=60_000, on_undelivered=on_undelivered) as producer:
+        first = weakref.ref(task := asyncio.create_task(write()))
+        await task
+        await (task := asyncio.create_task(write()))  # The producer knows its latest poster.
+        gc.collect()
+        assert first() is None
 
 
 @pytest.mark.parametrize("method", ["post", "submit"])

@@ -253,6 +253,23 @@ async def test_a_producer_that_is_never_flushed_keeps_at_most_1000_posters(world
     assert await lost_count(producer.close()) == 1500
 
 
+@each_method
+@simulated(1)
+async def test_a_pending_record_does_not_keep_its_task_but_still_knows_the_parent(world, method):
+    async with await started(world, linger_ms=60_000, batch_bytes=1_000_000) as producer:
+        await producer.flush()
+        tasks = weakref.WeakSet()
+        for _ in range(200):
+            tasks.add(task := asyncio.create_task(write(producer, TOO_LARGE, method)))
+            await task
+        del task
+        await asyncio.sleep(1)
+        gc.collect()
+        assert len(tasks) < 100  # The simulation keeps a few tasks too.
+        assert await asyncio.create_task(handle(producer, b"takes the error")) == 200
+        assert await lost_count(producer.flush()) == 200
+
+
 @simulated(1)
 async def test_a_handle_that_is_dropped_after_its_failure_fails_only_the_close(world):
     producer = await started(world)
