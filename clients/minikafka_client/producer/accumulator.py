@@ -3,7 +3,7 @@
 The records that are sent in one event loop iteration share a timestamp and are transmitted at the
 end of that iteration. Batches therefore form even without a linger time.
 
-After several new keys in a row, `send` *defers* the following records, so that their keys are
+After many new keys in a row, `send` *defers* the following records, so that their keys are
 hashed together. They go into batches in their order, before any other record and before the
 iteration ends.
 """
@@ -43,8 +43,10 @@ receives a larger request, which would delay all other records.
 """
 _LONG_ITERATION_BYTES: Final = 16 * 1024
 _LONG_ITERATION_MS: Final = 2
-_NEW_KEYS_BEFORE_DEFERRING: Final = 8
-"""Deferring pays only if most keys are new, which so many in a row suggest."""
+_NEW_KEYS_BEFORE_DEFERRING: Final = 32
+"""Deferring pays only if many new keys of one topic follow, which so many in a row suggest. Short
+bursts and alternating topics would otherwise pay for groups of a few records.
+"""
 _DEFERRED_AT_MOST: Final = 512
 
 

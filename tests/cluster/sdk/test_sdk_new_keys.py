@@ -28,7 +28,7 @@ async def test_records_keep_their_partitions_and_their_order(shared_broker):
             await producer.partitions(topic)
         for number, key in enumerate(KEYS):
             send(topics[0], key)
-            if number % 50 == 20:
+            if number % 100 == 50:
                 send(topics[0], key)
             elif number == 100:
                 send(topics[0], key, partition=1)
