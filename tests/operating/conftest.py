@@ -2,8 +2,11 @@
 
 The tests run the opening promise of docs/reference/guarantees.md, the lessons, the client's guide,
 and the operating guide's procedures for clusters without authentication, also when their steps
-fail. They restart three nodes in turn while ten clients produce with their own defaults, and
-account for every record. They also run the doctor on broken clusters of three nodes.
+fail. They also run the doctor on broken clusters of three nodes.
+
+`everyday` restarts three nodes in turn, adds a broker, adds partitions and restarts services, while
+ten clients produce and consume with their own defaults. It accounts for every record, on this
+release and the last.
 
 Nodes are upgraded from every earlier release, after a clean stop and after a kill, with the
 transactions, compaction and queues that the release had. Other tests upgrade under load, go back to

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// sender sends a record and waits for its result.
-type sender func(value []byte) error
+// sender starts to send a record, and calls `done` with its result.
+type sender func(value []byte, done func(error))
 
 func runDefaultProducer(given settings) {
 	start := map[string]func(settings) sender{
@@ -30,34 +30,35 @@ func runDefaultProducer(given settings) {
 	send := start[given["library"]](given)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		value := lines.Text()
-		go func() {
-			if err := send([]byte(value)); err != nil {
+		send([]byte(value), func(err error) {
+			if err != nil {
 				say(map[string]any{"event": "failed", "value": value, "message": err.Error()})
 			} else {
 				say(map[string]any{"event": "delivered", "value": value})
 			}
-		}()
+		})
 	}
 }
 
 func defaultFranz(given settings) sender {
 	client, err := kgo.NewClient(kgo.SeedBrokers(given.brokers()...))
 	must(err)
-	return func(value []byte) error {
+	return func(value []byte, done func(error)) {
 		record := &kgo.Record{Topic: given["topic"], Key: value, Value: value}
-		return client.ProduceSync(context.Background(), record).FirstErr()
+		client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { done(err) })
 	}
 }
 
 func defaultSarama(given settings) sender {
 	producer, err := sarama.NewSyncProducer(given.brokers(), nil)
 	must(err)
-	return func(value []byte) error {
+	return func(value []byte, done func(error)) {
 		encoded := sarama.ByteEncoder(value)
-		_, _, err := producer.SendMessage(
-			&sarama.ProducerMessage{Topic: given["topic"], Key: encoded, Value: encoded},
-		)
-		return err
+		message := &sarama.ProducerMessage{Topic: given["topic"], Key: encoded, Value: encoded}
+		go func() {
+			_, _, err := producer.SendMessage(message)
+			done(err)
+		}()
 	}
 }
 
@@ -66,7 +67,8 @@ func defaultKafkaGo(given settings) sender {
 	given.apply(map[string]func(){
 		"RequiredAcks: RequireAll": func() { writer.RequiredAcks = kafka.RequireAll },
 	})
-	return func(value []byte) error {
-		return writer.WriteMessages(context.Background(), kafka.Message{Key: value, Value: value})
+	return func(value []byte, done func(error)) {
+		message := kafka.Message{Key: value, Value: value}
+		go func() { done(writer.WriteMessages(context.Background(), message)) }()
 	}
 }

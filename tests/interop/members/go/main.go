@@ -53,7 +53,7 @@ func main() {
 	roles := map[string]func(settings){
 		"member": runMember, "producer": runProducer, "copier": runCopier, "worker": runWorker,
 		"registry": runRegistryClient, "producer_pool": runProducerPool,
-		"default_producer": runDefaultProducer,
+		"default_producer": runDefaultProducer, "default_consumer": runDefaultConsumer,
 	}
 	roles[given["role"]](given)
 }

@@ -95,12 +95,14 @@ final class Member {
         System.out.flush();
     }
 
+    static void sayRecord(ConsumerRecord<String, String> record) {
+        say("{\"event\":\"record\",\"partition\":" + record.partition() + ",\"offset\":"
+                + record.offset() + ",\"value\":\"" + record.value() + "\"}");
+    }
+
     private void run() {
         while (true) {
-            for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofMillis(50))) {
-                say("{\"event\":\"record\",\"partition\":" + record.partition() + ",\"offset\":"
-                        + record.offset() + ",\"value\":\"" + record.value() + "\"}");
-            }
+            consumer.poll(Duration.ofMillis(50)).forEach(Member::sayRecord);
             String command = commands.poll();
             if ("commit".equals(command)) {
                 commit();

@@ -3,7 +3,7 @@
 "use strict";
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { given, say, fail, importPlatformatic } = require("./program.js");
+const { given, say, fail, importPlatformatic, leaveOnSigterm, failUnlessLeaving } = require("./program.js");
 
 const { topic, output, group: groupId, client: clientId } = given;
 const brokers = given.bootstrap.split(",");
@@ -14,15 +14,6 @@ const upper = (value) => Buffer.from(value.toString().toUpperCase());
 // The manual writes each setting as a property of an object literal.
 function settings(text) {
   return JSON.parse(`{${text.replace(/(\w+):/g, '"$1":')}}`);
-}
-
-let isLeaving = false;
-
-function leaveOnSigterm(leave) {
-  process.on("SIGTERM", () => {
-    isLeaving = true;
-    leave().then(() => process.exit(0), fail);
-  });
 }
 
 async function copyWithKafkajs() {
@@ -53,7 +44,7 @@ async function copyWithPlatformatic() {
   leaveOnSigterm(() => consumer.close(true));
   const stream = await consumer.consume({ topics: [topic], ...settings(given.consumer) });
   // The loop would miss this error while it awaits a commit, which a failed stream never settles.
-  stream.on("error", (error) => isLeaving || fail(error));
+  stream.on("error", failUnlessLeaving);
   for await (const first of stream) {
     const batch = [first];
     while (stream.readableLength > 0) batch.push(stream.read());
@@ -67,5 +58,4 @@ async function copyWithPlatformatic() {
 }
 
 const copiers = { kafkajs: copyWithKafkajs, "@platformatic/kafka": copyWithPlatformatic };
-// Closing a consumer can fail its loop, which must not end the process before it has left the group.
-copiers[given.library]().catch((error) => isLeaving || fail(error));
+copiers[given.library]().catch(failUnlessLeaving);

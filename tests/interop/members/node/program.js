@@ -20,6 +20,20 @@ function fail(error) {
   process.exit(1);
 }
 
+let isLeaving = false;
+
+function leaveOnSigterm(leave) {
+  process.on("SIGTERM", () => {
+    isLeaving = true;
+    leave().then(() => process.exit(0), fail);
+  });
+}
+
+// Closing a consumer can fail its loop, which must not end the process before it has left the group.
+function failUnlessLeaving(error) {
+  if (!isLeaving) fail(error);
+}
+
 function importPlatformatic() {
   // Unlike `require`, `import` ignores NODE_PATH.
   return import(require.resolve("@platformatic/kafka"));
@@ -42,4 +56,4 @@ const kafka = new Kafka({
   retry: { retries: 100, maxRetryTime: 1000 },
 });
 
-module.exports = { given, say, fail, kafka, importPlatformatic };
+module.exports = { given, say, fail, kafka, importPlatformatic, leaveOnSigterm, failUnlessLeaving };
