@@ -92,6 +92,12 @@ WEAKNESSES = (
         _MOVING_LEADERS,
     ),
     Weakness(
+        "A rebalance does not wait for the commit of the records that the program has in hand.",
+        f"{audit.READ_TWICE}|{audit.READ_BY_TWO}",
+        _KAFKA_GO,
+        [restarting_a_service],
+    ),
+    Weakness(
         "A commit fails instead of looking for the new coordinator.",
         audit.CONSUMER_ERROR + r"(\[16\] Not Coordinator .*|EOF|.* closed network connection)",
         _KAFKA_GO,
@@ -99,7 +105,8 @@ WEAKNESSES = (
     ),
     Weakness(
         "The consumer uses up its retries while the coordinator moves, and restarts itself.",
-        audit.CONSUMER_ERROR + r"KafkaJSNumberOfRetriesExceeded: .*coordinator.*",
+        audit.CONSUMER_ERROR + r"KafkaJSNumberOfRetriesExceeded: "
+        r"(.* coordinator .*|Broker \d+ not found in the cached metadata)",
         ["kafkajs"],
         _MOVING_LEADERS,
     ),
