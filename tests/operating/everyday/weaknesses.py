@@ -29,8 +29,10 @@ class Weakness(NamedTuple):
     clients: Collection[str]
     procedures: Collection[Procedure]
 
-    def count_in(self, outcome: Outcome) -> int:
-        return sum(count for fault, count in outcome.faults.items() if self.explains(fault))
+    def rate_in(self, outcome: Outcome) -> float:
+        """Return the faults per delivered record, because a slower run sends more records."""
+        counts = (count for fault, count in outcome.faults.items() if self.explains(fault))
+        return sum(counts) / outcome.delivered_count
 
     def explains(self, fault: str) -> bool:
         return re.fullmatch(self.fault, fault) is not None
@@ -125,11 +127,11 @@ def unexplained(outcome: Outcome, procedure: Procedure, client: str) -> list[str
 def worsened(now: Outcome, before: Outcome, procedure: Procedure, client: str) -> list[str]:
     """Return the causes of the weaknesses that now affect many more records.
 
-    The counts depend on the timing, so the margin is wide: the earlier count again, and a quarter
-    of all records.
+    The rates depend on the timing, so the margin is wide: the earlier rate again, and a quarter of
+    all records.
     """
     return [
         each.cause
         for each in _weaknesses_of(client, procedure)
-        if each.count_in(now) > 2 * each.count_in(before) + now.delivered_count / 4
+        if each.rate_in(now) > 2 * each.rate_in(before) + 1 / 4
     ]
