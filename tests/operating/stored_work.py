@@ -176,7 +176,7 @@ class Jobs(Application):
         jobs = [b"%d.%d" % (number, each) for each in range(6)]
         produce(self.bootstrap, self.topic, [Written(None, each) for each in jobs])
         async with self._worker() as worker:
-            taken = await self._take(worker, until=jobs[-1])
+            taken = await take_jobs(worker, until=jobs[-1])
             assert [each.value for each in taken] == jobs
             worker.accept(taken[0])
             worker.reject(taken[2])
@@ -190,7 +190,7 @@ class Jobs(Application):
 
     async def resume(self) -> None:
         async with self._worker() as worker:
-            taken = await self._take(worker, until=self._unfinished[-1])
+            taken = await take_jobs(worker, until=self._unfinished[-1])
             assert [each.value for each in taken] == self._unfinished
             assert [each.delivery_count for each in taken] == [2, 2, 2]
             for each in taken:
@@ -206,13 +206,14 @@ class Jobs(Application):
             acknowledgement="explicit",
         )
 
-    async def _take(self, worker: ShareConsumer, until: bytes) -> list[ShareRecord]:
-        taken: list[ShareRecord] = []
-        while until not in (each.value for each in taken):
-            batch = await worker.next_batch(TIMEOUT_S * 1000)
-            assert batch, f"the job {until} was not delivered after {taken}"
-            taken += batch
-        return taken
+
+async def take_jobs(worker: ShareConsumer, until: bytes) -> list[ShareRecord]:
+    taken: list[ShareRecord] = []
+    while until not in (each.value for each in taken):
+        batch = await worker.next_batch(TIMEOUT_S * 1000)
+        assert batch, f"the job {until} was not delivered after {taken}"
+        taken += batch
+    return taken
 
 
 @asynccontextmanager
