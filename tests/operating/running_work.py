@@ -10,6 +10,7 @@ from typing import Self
 
 import confluent_kafka
 import pytest
+from harness.security.logins import PLAIN
 from harness.third_party.contents import Written, committed_offset, produce, read
 from harness.waiting import eventually, wait_until
 from operating.stored_work import Application, take_jobs
@@ -18,24 +19,29 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka_client import (
     Acl,
     AclOperation,
-    PermissionType,
     AclResourceType,
     Admin,
     AuthorizationError,
     NewTopic,
+    PermissionType,
     Producer,
     ResourceType,
     ShareConsumer,
 )
 
 SETTINGS = {
-    "authorizer.class.name": STANDARD_AUTHORIZER,
-    "allow.everyone.if.no.acl.found": "true",
     "group.consumer.heartbeat.interval.ms": "200",
     "group.consumer.min.heartbeat.interval.ms": "200",
     "log.initial.task.delay.ms": "0",
     "log.retention.check.interval.ms": "200",
 }
+SECURITY = {
+    "authorizer.class.name": STANDARD_AUTHORIZER,
+    "super.users": "User:ANONYMOUS",
+    "sasl.enabled.mechanisms": "PLAIN",
+    "listener.name.login.plain.sasl.jaas.config": f'{PLAIN} user_shop="secret";',
+}
+"""The settings that `Wages` needs, with a SASL_PLAINTEXT listener that is called LOGIN."""
 DAY_MS = 86_400_000
 
 
@@ -180,14 +186,18 @@ class Imports(Application):
 
 
 class Wages(Application):
-    """Denies a topic to this host, and has a DENY ACL that no release since 0.15.0 would create."""
+    """Denies a topic to this host, and has a DENY ACL that 0.15.0 would refuse to create."""
 
     topic = "wages"
 
+    def __init__(self, bootstrap: str, login_bootstrap: str) -> None:
+        super().__init__(bootstrap)
+        self._login_bootstrap = login_bootstrap
+
     async def __aenter__(self) -> Self:
         await super().__aenter__()
-        allowed = Acl(AclResourceType.TOPIC, self.topic, "User:*", AclOperation.ALL)
-        denied = allowed._replace(operation=AclOperation.WRITE, permission=PermissionType.DENY)
+        allowed = Acl(AclResourceType.TOPIC, "*", "User:shop", AclOperation.WRITE)
+        denied = allowed._replace(resource_name=self.topic, permission=PermissionType.DENY)
         self._acls = {allowed, denied._replace(host="127.0.0.1"), denied._replace(host="laptop")}
         return self
 
@@ -197,7 +207,10 @@ class Wages(Application):
             await eventually(admin.describe_acls, lambda found: set(found) == self._acls)
 
     async def resume(self) -> None:
-        async with Admin(self.bootstrap) as admin, Producer(self.bootstrap) as producer:
+        login = {"security_protocol": "SASL_PLAINTEXT", "sasl_mechanism": "PLAIN"}
+        login |= {"sasl_username": "shop", "sasl_password": "secret"}
+        producer = Producer(self._login_bootstrap, **login)
+        async with Admin(self.bootstrap) as admin, producer:
             assert sorted(await admin.describe_acls()) == sorted(self._acls)
             with pytest.raises(AuthorizationError):
                 await producer.send(self.topic, b"raise")
@@ -213,9 +226,11 @@ async def wait_for_retention(bootstrap: str, topic: str) -> None:
     """Wait until the leader of a topic has run a whole check for expired records."""
     brief = f"brief-{time.monotonic_ns()}"
     async with Admin(bootstrap) as admin:
-        (partition,) = (await admin.describe_topic(topic)).partitions
+        partition = (await admin.describe_topic(topic)).partitions[0]
         configs = {"retention.ms": "1"}
-        await admin.create_topic(NewTopic(brief, assignments={0: [partition.leader]}, configs=configs))
+        await admin.create_topic(
+            NewTopic(brief, assignments={0: [partition.leader]}, configs=configs)
+        )
         for _ in range(2):
             await import_record(bootstrap, brief)
             await eventually(lambda: not read(bootstrap, brief), interval_s=0.1)
@@ -229,5 +244,4 @@ KINDS = (
     StoppedConsumerGroup,
     JobsInFlight,
     Imports,
-    Wages,
 )

@@ -218,7 +218,7 @@ async def take_jobs(worker: ShareConsumer, until: bytes) -> list[ShareRecord]:
 
 @asynccontextmanager
 async def at_work(
-    bootstrap: str, kinds: Iterable[type[Application]]
+    bootstrap: str, kinds: Iterable[Callable[[str], Application]]
 ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
     """Run the applications' first round, and yield a function that resumes it and runs the next."""
     numbers = count(1)

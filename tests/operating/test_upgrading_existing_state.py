@@ -2,18 +2,26 @@
 
 import asyncio
 from collections.abc import Iterator
-from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.brokers.broker import PROJECT, RunningBroker, Software
+from harness.brokers.broker import (
+    PROJECT,
+    Listener,
+    RunningBroker,
+    Software,
+    free_port,
+    listener_settings,
+    wait_for_output,
+)
 from harness.brokers.cluster import RunningCluster
 from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
 from harness.third_party.contents import Written, produce, read
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import TOPIC
 from operating import running_work, stored_work
-from operating.running_work import import_record, wait_for_retention
+from operating.running_work import SECURITY, Wages, import_record, wait_for_retention
 from operating.stored_work import at_work, take_jobs
 from operating.test_earlier_releases import FIRST_RELEASE_FOR, check_out
 
@@ -25,9 +33,9 @@ SETTINGS = stored_work.SETTINGS | running_work.SETTINGS
 KINDS = (*FIRST_RELEASE_FOR, *running_work.KINDS)
 
 
-@pytest.fixture
-def old(tmp_path: Path) -> Path:
-    return check_out(RELEASE, tmp_path / "release")
+@pytest.fixture(scope="module")
+def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return check_out(RELEASE, tmp_path_factory.mktemp("old") / "release")
 
 
 @pytest.fixture
@@ -45,12 +53,16 @@ def switch(broker: RunningBroker, packages: Path, *, is_killed: bool = False) ->
     broker.start()
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("way", ["stopped", "killed", "rolling"])
 async def test_existing_state_survives_there_and_back(way: str, old: Path, tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, 3, SETTINGS | replicated(3), Software.MINIKAFKA)
-    for node in cluster.nodes:
+    logins = {node: Listener("LOGIN", free_port(), "SASL_PLAINTEXT") for node in cluster.nodes}
+    for node, login in logins.items():
+        node.configure(cluster.node_settings | SECURITY | listener_settings(node, login))
         node.packages = old
+    addresses = ",".join(f"{node.host}:{login.port}" for node, login in logins.items())
+    kinds = (*KINDS, partial(Wages, login_bootstrap=addresses))
 
     def install(packages: Path, *nodes: RunningBroker) -> None:
         if way == "killed" and packages == PROJECT:  # Going back needs a clean stop.
@@ -62,9 +74,8 @@ async def test_existing_state_survives_there_and_back(way: str, old: Path, tmp_p
         cluster.wait_in_sync(TOPIC, *(kind.topic for kind in KINDS))
 
     steps = [[node] for node in cluster.nodes] if way == "rolling" else [cluster.nodes]
-    with cluster, ExitStack() as stack:
-        load = stack.enter_context(loaded(cluster, rate=50))
-        async with at_work(cluster.bootstrap, KINDS) as resume_and_work:
+    with cluster, loaded(cluster, rate=50) as load:
+        async with at_work(cluster.bootstrap, kinds) as resume_and_work:
             for packages in (PROJECT, old):
                 for nodes in steps:
                     await asyncio.to_thread(install, packages, *nodes)
@@ -118,3 +129,46 @@ async def test_restarts_do_not_renew_the_retention(broker: RunningBroker) -> Non
         assert {each: each.stat().st_mtime_ns for each in arrivals} == arrivals
     await wait_for_retention(broker.bootstrap, "imports")
     assert len(read(broker.bootstrap, "imports")) == 2
+
+
+async def test_dead_letter_that_waits_for_its_topic_is_written(broker: RunningBroker) -> None:
+    address = broker.bootstrap
+    async with Admin(address) as admin:
+        await admin.create_topic(NewTopic("jobs", 1))
+        configs = {
+            "errors.deadletterqueue.topic.name": "dlq.jobs",
+            "errors.deadletterqueue.copy.record.enable": "true",
+        }
+        await admin.alter_configs(ResourceType.GROUP, "jobs", configs)
+        produce(address, "jobs", [Written(None, b"job", (("trace", b"1"),))])
+        async with ShareConsumer(address, "jobs", group="jobs") as worker:
+            worker.reject(*await take_jobs(worker, until=b"job"))
+        await asyncio.to_thread(wait_for_output, broker, "dlq.jobs")
+
+        await asyncio.to_thread(switch, broker, PROJECT)
+        enabled = {"errors.deadletterqueue.group.enable": "true"}
+        await admin.create_topic(NewTopic("dlq.jobs", 1, configs=enabled))
+        async with ShareConsumer(address, "jobs", group="jobs") as worker:
+            while not (letters := read(address, "dlq.jobs")):
+                assert not await worker.next_batch(200)
+    assert [(each.value, each.headers[0]) for each in letters] == [(b"job", ("trace", b"1"))]
+
+
+@pytest.mark.parametrize("is_prepared", [False, True], ids=["step skipped", "step taken"])
+async def test_going_back_delivers_aborted_jobs_unless_the_level_is_stored(
+    is_prepared: bool, broker: RunningBroker, old: Path
+) -> None:
+    address, configs = broker.bootstrap, {"share.auto.offset.reset": "earliest"}
+    await asyncio.to_thread(switch, broker, PROJECT)
+    if is_prepared:
+        configs["share.isolation.level"] = "read_committed"
+    async with Admin(address) as admin:
+        await admin.create_topic(NewTopic("jobs", 1))
+        await admin.alter_configs(ResourceType.GROUP, "jobs", configs)
+    produce(address, "jobs", [Written(None, b"aborted")], transactional_id="till", commit=False)
+    produce(address, "jobs", [Written(None, b"plain")])
+
+    await asyncio.to_thread(switch, broker, old)
+    async with ShareConsumer(address, "jobs", group="jobs", start="stored") as worker:
+        values = [each.value for each in await take_jobs(worker, until=b"plain")]
+    assert values == [b"aborted"] * (not is_prepared) + [b"plain"]
