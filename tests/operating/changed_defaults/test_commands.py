@@ -1,183 +1,206 @@
-"""Tries the rows about the commands and the drill on 0.13.0 and on this version."""
+"""Tries the rows about the commands on 0.14.0 and on this version."""
 
 import json
 import re
-from collections import Counter
+from collections.abc import Iterable
+from datetime import datetime
 from pathlib import Path
-from zlib import crc32
 
-from harness.brokers.broker import free_port_for_up
-from harness.schemas.registry_process import RunningRegistry
+import pytest
+from harness.brokers.cluster_node import Node
+from harness.project_files import ROOT
 from operating.changed_defaults.rows import tries
 
+from minikafka_client import NewTopic, ResourceType
+from minikafka_client.blocking import Admin, Producer
 
-@tries("A repeated `consume -e")
-def test_export_after_deleted_records(row, old, new, node) -> None:
-    def export(group: str) -> str:
-        return f"minikafka consume orders -e -o beginning --group {group}"
+MIB = 1 << 20
+
+
+def write_at(node: Node, records: Iterable[tuple[str, bytes]]) -> None:
+    """Write each value to the first partition of `orders`, with a time in ISO 8601."""
+    with Producer(node.bootstrap, compression=None) as producer:
+        for time, value in records:
+            time_ms = int(datetime.fromisoformat(time).timestamp() * 1000)
+            producer.send("orders", value, partition=0, timestamp_ms=time_ms)
+
+
+def create_orders(node: Node, partitions: int = 1) -> None:
+    with Admin(node.bootstrap) as admin:
+        admin.create_topic(NewTopic("orders", partitions, configs={"retention.ms": "-1"}))
+
+
+def on_day(day: int) -> str:
+    return f"2026-01-{day:02}T00:00Z"
+
+
+@tries("A command that is given a date")
+def test_date_with_an_offset(row, old, new, node) -> None:
+    old.serve(node)
+    create_orders(node)
+    times = ["2026-01-30T21:59Z", "2026-01-30T22:00Z", "2026-01-31T01:59Z", "2026-01-31T02:00Z"]
+    write_at(node, [(each, each.encode()) for each in times])
+    since = "minikafka consume orders -e -o s@"
+    (date,) = re.findall("`(.*)`", row.who)
+    assert old.run(since + date).split() == times[3:]
+    assert date in new.run(since + date, status=2)
+    assert new.run(since + row.advises("2026-01-31T00:00+02:00")).split() == times[1:]
+
+
+@tries("A script that reads with `consume -o e@TIME`")
+def test_script_that_resumes_a_time_range(row, old, new, node) -> None:
+    def exported(release, start: str = "") -> list[str]:
+        return release.run(f"""
+            export="minikafka consume orders -p 0 -f %o\\n"
+            $export {start} -o e@{on_day(2)} >offsets 2>warnings
+            $export -o $(($(tail -1 offsets) + 1)) -o e@{on_day(9)} >>offsets
+            cat offsets
+        """).split()
 
     old.serve(node)
-    old.run("echo read | minikafka produce orders")
-    for group in ("old", "new", "accepting"):
-        assert old.run(export(group)) == "read"
-    old.run("printf 'deleted\\nkept\\n' | minikafka produce orders")
-    old.run("minikafka topics delete-records orders --before 2 --yes")
-    assert "kept" in old.run(export("old")).splitlines()
-    assert "kept" in new.run(export("new"), status=1).splitlines()
-    flag = row.advises("-X auto.offset.reset=earliest")
-    assert "kept" in new.run(f"{export('accepting')} {flag}").splitlines()
+    create_orders(node)
+    write_at(node, [(on_day(day), b"") for day in (1, 3, 1, 4)])
+    assert exported(old) == ["0", "1", "2", "3"]
+    assert exported(new) == ["0", "2", "3"]
+    for release in (old, new):
+        assert exported(release, row.advises("-o 0")) == ["0", "1", "2", "3"]
 
 
-@tries("`consume` on a terminal")
-def test_control_characters(row, old, new, node) -> None:
-    def on_terminal(command: str) -> str:
-        return f"""python -c 'import pty; pty.spawn(["sh", "-c", "{command}"])'"""
+@tries("Any other export with `consume -o e@TIME`")
+@pytest.mark.parametrize(("partitions", "look_ahead_bytes"), [(1, 64 * MIB), (100, MIB)])
+def test_late_records(row, old, new, node, partitions: int, look_ahead_bytes: int) -> None:
+    def export(release, flags: str = "") -> list[str]:
+        command = f"minikafka consume orders -o s@{on_day(2)} -o e@{on_day(4)} {flags}"
+        return release.run(command).splitlines()
+
+    def later(count: int) -> list[tuple[str, bytes]]:
+        return count * [(on_day(5), bytes(look_ahead_bytes // 100))]
 
     old.serve(node)
-    old.run(r"printf '\033[31mred\n' | minikafka produce orders")
+    create_orders(node, partitions)
+    write_at(node, [(on_day(3), b"first"), (on_day(1), b"earlier"), *later(95)])
+    write_at(node, [(on_day(3), b"late"), *later(105), (on_day(3), b"very-late")])
+    assert export(old) == ["first", "earlier"]
+    *values, warning = export(new)
+    assert values == ["first", "late"]
+    assert re.search(r"warning: .*orders.*\(offsets \d+ to 203\)", warning)
+    assert export(new, row.advises("--scan-all")) == ["first", "late", "very-late"]
+
+
+@tries("`consume --filter`")
+def test_filter_on_a_name_of_the_record(row, old, new, node) -> None:
+    old.serve(node)
+    old.run("""echo '{"id": 7}' | minikafka produce orders""")
     consume = "minikafka consume orders -e"
-    assert "\x1b[31mred" in old.run(on_terminal(consume))
-    assert r"\x1b[31mred" in new.run(on_terminal(consume))
-    assert "\x1b[31mred" in new.run(on_terminal(f"{consume} | cat"))
+    for name in re.findall(r"`(\w+)`", row.who):
+        old.run(f"{consume} --filter '{name} = 0'")
+        assert f"write value.{name}" in new.run(f"{consume} --filter '{name} = 0'", status=1)
+    assert new.run(f"{consume} {row.advises('-o')} 0 {row.advises('-p')} 0") == '{"id": 7}'
+    own_field = f"{consume} --filter '{row.advises('value.timestamp')} = 0'"
+    assert "id" not in new.run(f"{own_field} 2>warnings")
+    new.run("""echo '{"timestamp": 0}' | minikafka produce orders""")
+    for command in (own_field, f"{consume} --filter 'timestamp = 0'"):
+        assert new.run(command) == '{"timestamp": 0}'
 
 
-@tries("`produce TOPIC` with lines")
-def test_lines_for_another_topic(row, old, new, node) -> None:
-    def counts() -> list[int]:
-        return [len(new.run(f"minikafka consume {name} -e").split()) for name in ("source", "copy")]
-
-    old.serve(node)
-    old.run("echo order | minikafka produce source; minikafka topics create copy")
-    old.run("minikafka consume source -e --json >lines")
-    old.run("minikafka produce copy --json <lines")
-    assert counts() == [2, 0]
-    assert row.is_seen_in(new.run("minikafka produce copy --json <lines", status=1))
-    formatted = r"echo source order | minikafka produce copy -f '%t %s\n'"
-    assert row.is_seen_in(new.run(formatted, status=1))
-    new.run(f"minikafka produce copy --json {row.advises('--copy')} <lines")
-    assert counts() == [2, 1]
-    new.run("minikafka produce --json <lines")
-    assert counts() == [3, 1]
-
-
-@tries("A serializer, `produce` or the console")
-def test_field_that_must_be_encrypted(row, old, new, node, tmp_path: Path) -> None:
-    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT"}
-    old.serve(node)
-    with RunningRegistry(node.bootstrap, tmp_path / "registry.log") as registry:
-        registry.register("cards-value", {"schema": '"string"', "ruleSet": {"domainRules": [rule]}})
-        produce = f"""echo '"secret"' | minikafka produce cards --schema-registry {registry.url}"""
-        old.run(produce)
-        assert row.is_seen_in(new.run(produce, status=1))
-    new.run("minikafka consume cards -e --json | minikafka produce copy --json --copy")
-    for topic in ("cards", "copy"):
-        assert new.run(f"minikafka consume {topic} -e | grep -ac secret") == "1"
-
-
-@tries("`produce` with an integer")
-def test_integer_for_a_float(row, old, new, node, tmp_path: Path) -> None:
-    old.serve(node)
-    with RunningRegistry(node.bootstrap, tmp_path / "registry.log") as registry:
-        registry.register("sums-value", {"schema": '"float"'})
-        options = f"sums --schema-registry {registry.url}"
-        old.run(f"echo 123456790 | minikafka produce {options}")
-        assert row.is_seen_in(new.run(f"echo 123456790 | minikafka produce {options}", status=1))
-        new.run(f"echo {row.advises('123456790.0')} | minikafka produce {options}")
-        assert new.run(f"minikafka consume {options} -e").split() == ["123456790.0"] * 2
-
-
-@tries("`dead-letters resend` to a topic")
-def test_resending_to_a_compacted_topic(row, old, new, node) -> None:
-    old.serve(node)
-    old.run("minikafka topics create prices -c cleanup.policy=compact")
-    old.run("echo apple:1 | minikafka produce dead -K : -H dead-letter.topic=prices")
-    resend = "minikafka dead-letters resend dead --all --yes"
-    old.run(resend)
-    assert row.is_seen_in(new.run(resend, status=1))
-    new.run(f"{resend} {row.advises('--origin TOPIC --to TOPIC').replace('TOPIC', 'prices')}")
-    assert new.run("minikafka consume prices -e").split() == ["1", "1"]
-
-
-@tries("A command that uses `MINIKAFKA_SCHEMA_REGISTRY`")
-def test_registry_of_a_test_cluster(row, old, new, node, tmp_path: Path) -> None:
-    def subjects_in_drill(release, flags: str = "") -> str:
-        """Only the command of `--reset` matters, so the service exits at once."""
-        release.run(f"""
-            MINIKAFKA_SCHEMA_REGISTRY={registry.url} minikafka drill orders --group billing \\
-              --record {{n}} --results-command true --only calm \\
-              --reset 'minikafka schemas list {flags} >subjects 2>&1' -- false || :
+@tries("`configs alter` on a terminal")
+@pytest.mark.parametrize("change", ["retention.ms=1000", "cleanup.policy=compact"])
+def test_question_before_a_deletion(row, old, new, node, change: str) -> None:
+    def alter(release, topic: str, answer: str, flags: str = "") -> tuple[bool, bool]:
+        """Return whether a script on a terminal asks, and whether it changes the config."""
+        script = f"minikafka configs alter topic {topic} --set {change} {flags}"
+        output = release.run(f"""
+            echo order | minikafka produce {topic}
+            echo {answer} | python -c 'import pty; pty.spawn(["sh", "-c", "{script}"])'
         """)
-        return (tmp_path / "subjects").read_text()
+        key, value = change.split("=")
+        with Admin(node.bootstrap) as admin:
+            configs = admin.describe_configs(ResourceType.TOPIC, topic)
+        return "[y/N]" in output, configs[key].value == value
 
     old.serve(node)
-    own = row.advises("--schema-registry {registry}")
-    with RunningRegistry(node.bootstrap, tmp_path / "registry.log") as registry:
-        registry.register("production", {"schema": '"string"'})
-        assert "production" in subjects_in_drill(old)
-        assert row.is_seen_in(subjects_in_drill(new))
-        assert "production" in subjects_in_drill(new, f"--schema-registry {registry.url}")
-        output = subjects_in_drill(new, f"--json {own}")
-        assert json.loads(output) == []
-
-    # In a network of its own, the default address cannot be a real registry.
-    isolated = "unshare --net --map-root-user sh -c 'ip link set lo up; {}'"
-    listing = "minikafka up --brokers 1 -- minikafka schemas list --json"
-    assert "localhost:8081" in old.run(isolated.format(listing), status=1)
-    assert row.is_seen_in(new.run(isolated.format(listing), status=2))
-    assert "[]" in new.run(isolated.format(f"{listing} {own}"))
+    assert alter(old, "old", "n") == (False, True)
+    assert alter(new, "declined", "n") == (True, False)
+    assert alter(new, "confirmed", "y") == (True, True)
+    assert alter(new, "scripted", "n", row.advises("--yes")) == (False, True)
 
 
-@tries("A drill with `outages=`")
-def test_incidents_of_outages(row, old, new, tmp_path: Path) -> None:
-    def is_started(release, options: str = "") -> bool:
-        (tmp_path / "test_drill.py").write_text(
-            "from contextlib import nullcontext\n"
-            "def test_it(kafka_drill):\n"
-            "    kafka_drill(['touch', 'started'], 'orders', group='billing', record=int,\n"
-            f"        results=list, outages=[nullcontext], {options})\n"
-        )
-        release.run("rm -f started; pytest test_drill.py -k stop_in_dependency_down || :")
-        return (tmp_path / "started").exists()
+@tries("A group's `consume` into a pipe")
+def test_records_in_a_pipe(row, old, new, node) -> None:
+    def consume(group: str) -> str:
+        return f"minikafka consume orders -e --group {group}"
 
-    assert (is_started(old), is_started(new)) == (False, True)
-    assert not is_started(new, row.advises('skip=["stop_in_dependency_down"]'))
+    def read_with(release, group: str, statement: str) -> tuple[str, list[str]]:
+        """Run `statement` once the pipe has data. Return its output, and that of the next run."""
+        output = release.python(f"""
+            import select, time
+            from subprocess import DEVNULL, PIPE, Popen
 
+            started = time.monotonic()
+            with Popen("{consume(group)}".split(), stdout=PIPE, stderr=DEVNULL) as command:
+                select.select([command.stdout], [], [])
+                {statement}
+        """)
+        return output, release.run(consume(group)).split()
 
-@tries("`python -m minikafka.sim`")
-def test_durability_of_the_simulation(row, old, new) -> None:
-    def digest(release, flags: str = "") -> list[str]:
-        output = release.run(f"python -m minikafka.sim --workload records --seed 1 {flags}")
-        return re.findall(r"digest (\w+)", output)
-
-    flag = row.advises("--durability page-cache")
-    assert digest(old) == digest(old, flag)
-    assert digest(new) == digest(new, "--durability fsync") != digest(new, flag)
-
-
-@tries("`produce` with a `partitioner`")
-def test_partitioner_in_a_file(row, old, new, node, tmp_path: Path) -> None:
-    (tmp_path / "kcat.conf").write_text("partitioner=consistent_random\n")
-    produce = "echo apple:1 | minikafka produce orders -K : -F kcat.conf"
-    old.serve(node, {"num.partitions": "10"})
-    assert "is ignored" in old.run(produce)
-    assert row.is_seen_in(new.run(produce, status=2))
-    for name in ("murmur2_random", "consistent_random"):
-        new.run(f"{produce} {row.advises(f'-X partitioner={name}')}")
-    partitions = Counter(new.run(r"minikafka consume orders -e -f '%p\n'").split())
-    assert (partitions.pop(str(crc32(b"apple") % 10)), list(partitions.values())) == (1, [2])
+    old.serve(node)
+    old.run("echo order | minikafka produce orders")
+    assert read_with(old, "old", "pass") == ("", [])
+    assert read_with(new, "exiting", "pass") == ("", ["order"])
+    waiting = "print(command.wait(), time.monotonic() - started > 10, command.stdout.read())"
+    assert read_with(new, "waiting", waiting) == (r"0 True b'order\n'", [])
+    assert read_with(new, "reading", "print(command.communicate()[0])") == (r"b'order\n'", [])
+    assert new.run(f"{consume('file')} >file; cat file; {consume('file')}") == "order"
 
 
-@tries("A restart of `up`")
-def test_omitted_override(row, old, new) -> None:
-    def assert_starts(release, flags: str = "") -> None:
-        started = release.start(f"{up} {flags}")
-        started.expect("...Press Ctrl-C to stop...")
-        assert started.stop() == 0
+@tries("A copy of keyed records")
+def test_copy_with_another_partition_count(row, old, new, node) -> None:
+    def copy(topic: str, flags: str = "", through: str = "") -> str:
+        return f"""
+            minikafka topics create {topic} -p 3 >/dev/null
+            minikafka consume orders -e --json >lines
+            cat lines | {through} minikafka produce {topic} --json --copy {flags}
+        """
 
-    up = f"exec minikafka up --brokers 1 --data cluster --port {free_port_for_up()}"
-    keeping = "--override log.retention.ms=-1"
-    for flags in (keeping, "", keeping):
-        assert_starts(old, flags)
-    assert row.is_seen_in(new.run(up, status=2))
-    for flags in (keeping, row.advises("--override log.retention.ms=604800000"), ""):
-        assert_starts(new, flags)
+    def splits_keys(topic: str) -> bool:
+        """Update each key, and return whether one of them is then in two partitions."""
+        lines = new.run(f"""
+            seq -f %g:update 20 | minikafka produce {topic} -K :
+            minikafka consume {topic} -e -f '%k:%p\\n'
+        """).split()
+        assert len(lines) == 40
+        return len(set(lines)) > 20
+
+    old.serve(node)
+    old.run("minikafka topics create orders -p 2")
+    old.run("seq -f %g:order 20 | minikafka produce orders -K :")
+    old.run(copy("old"))
+    assert row.is_seen_in(new.run(copy("refused"), status=1))
+    new.run(copy("kept", row.advises("--keep-partitions")))
+    (removal,) = re.findall("`(sed .*?)`", (ROOT / "docs/reference/cli.md").read_text())
+    new.run(copy("moved", through=removal))
+    assert list(map(splits_keys, ("old", "kept", "moved"))) == [True, True, False]
+
+
+@tries("`produce` with lines that start with a byte order mark")
+def test_byte_order_mark(row, old, new, node, tmp_path: Path) -> None:
+    def stored(release, topic: str, data: bytes, flags: str = "") -> bytes:
+        (tmp_path / "input").write_bytes(data)
+        release.run(f"""
+            minikafka produce {topic} {flags} <input
+            minikafka consume {topic} -e >output
+        """)
+        return (tmp_path / "output").read_bytes()
+
+    old.serve(node)
+    for encoding in ("utf-8", "utf-16-be"):
+        data = "\ufeffcafé\r\ntea\r\n".encode(encoding)
+        assert stored(old, f"old-{encoding}", data) == data
+        assert stored(new, f"new-{encoding}", data) == "café\ntea\n".encode()
+    binary = b"\xff\xfe\x00\x00\x01\n"
+    assert stored(old, "old-binary", binary) == binary
+    assert "starts like UTF-16" in new.run("minikafka produce refused <input", status=1)
+    line = json.loads(old.run("minikafka consume old-binary -e --json"))
+    del line["topic"]
+    for name, release in (("prepared", old), ("upgraded", new)):
+        assert stored(release, name, json.dumps(line).encode(), row.advises("--json")) == binary
