@@ -1,4 +1,4 @@
-"""Installs 0.13.0 and this checkout as users do, so that each has only its own dependencies."""
+"""Installs 0.14.0 and this checkout as users do, so that each has only its own dependencies."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from harness.brokers.cluster_node import Node
 from harness.installer import CONSTRAINTS, install
 from operating.changed_defaults.releases import Release
 
-RELEASE = "b8cf65ac"
+RELEASE = "1ff64ff9"
 
 
 @pytest.fixture(scope="session")
@@ -24,7 +24,7 @@ def installations(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root, source = tmp_path_factory.mktemp("installations"), tmp_path_factory.mktemp("source")
     archive = subprocess.check_output(["git", "archive", RELEASE], cwd=PROJECT)
     subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-    # Each release gets its own recorded versions, because 0.13.0 needs an older fastavro.
+    # Each release gets its own recorded versions, as its users do.
     for name, project in (("old", source), ("new", PROJECT)):
         venv.create(root / name, symlinks=True)
         packages = [f"{project}[avro,console,registry,security]", "pytest"]

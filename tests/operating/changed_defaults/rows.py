@@ -1,4 +1,4 @@
-"""Ties the rows of the changelog's table of changed defaults to the tests that try them."""
+"""Ties the rows of the changelog's upgrade table to the tests that try them."""
 
 import re
 from collections.abc import Callable
@@ -28,7 +28,7 @@ class Row(NamedTuple):
 
 def table() -> list[Row]:
     changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
-    opening = changelog.split("\n### Upgrading to 0.14.0\n")[1].split("\n#")[0]
+    opening = changelog.split("\n### Upgrading to 0.15.0\n")[1].split("\n#")[0]
     _header, _rule, *lines = re.findall(r"(?m)^\|(.*)\|$", opening)
     return [Row(*map(plain, line.split("|"))) for line in lines]
 
