@@ -1,19 +1,31 @@
-"""Gives a node of any release a slow disk, a past or an unusable dead-letter topic."""
+"""Gives a node of any release a slow disk, a past, or the mounts of a container."""
 
+import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import batched
 from pathlib import Path
+from secrets import token_hex
 from textwrap import dedent
 
+from harness.brokers.broker import Software
+from harness.brokers.cluster import RunningCluster
 from harness.brokers.cluster_node import Node
 from harness.waiting import wait_until
 from operating.changed_defaults.releases import Release
 
+from minikafka.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
 from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka_client import EARLIEST, NewTopic, TopicPartition
-from minikafka_client.blocking import Admin, Producer
+from minikafka_client.blocking import Admin, Consumer, Producer
 
 DAY_MS = 86_400_000
+OWN_MOUNTS = "unshare --mount --map-root-user bash -e"
 FREQUENT_CHECKS = {
     "log.initial.task.delay.ms": "0",
     "log.retention.check.interval.ms": "100",
@@ -22,6 +34,24 @@ FREQUENT_CHECKS = {
     "share.coordinator.state.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
 }
+EAGER_COMPACTION = {
+    "cleanup.policy": "compact",
+    "segment.ms": "1",
+    "min.cleanable.dirty.ratio": "0",
+}
+
+
+def setting(line: str) -> dict[str, str]:
+    return dict([line.split("=", 1)])
+
+
+def three_nodes(directory: Path, settings: dict[str, str] | None = None) -> RunningCluster:
+    return RunningCluster(directory, settings=settings, software=Software.MINIKAFKA)
+
+
+def values(bootstrap: str, topic: str) -> list[bytes]:
+    with Consumer(bootstrap, topic, until="end") as consumer:
+        return [each.value for each in consumer]
 
 
 def _customize(node: Node, code: str) -> None:
@@ -54,15 +84,6 @@ def slow_disk(node: Node, flush_s: float) -> Callable[[], int]:
     return lambda: flushes.stat().st_size
 
 
-def flushes_each_record(node: Node, count: Callable[[], int]) -> bool:
-    with Producer(node.bootstrap) as producer:
-        producer.send("orders", b"first")
-        before = count()
-        for _ in range(10):
-            producer.send("orders", b"next")
-    return count() - before >= 10
-
-
 def import_old_records(node: Node, topic: str, value: bytes = b"imported") -> None:
     month_ago_ms = int(time.time() * 1000) - 30 * DAY_MS
     with Producer(node.bootstrap) as producer:
@@ -85,40 +106,69 @@ def wait_for_retention(node: Node) -> None:
         wait_until(lambda: first_offset(node, "brief"), before.__lt__)
 
 
-def groups_with_offsets(node: Node) -> set[str]:
+def wait_for_compaction(node: Node, topic: str) -> None:
+    """Wait until the cleaner has passed all present records of a topic with `EAGER_COMPACTION`."""
+
+    def write(value: bytes) -> None:
+        with Producer(node.bootstrap) as producer:
+            producer.send(topic, value, key=b"filler")
+
+    def is_removed() -> bool:
+        write(b"filler")  # This also rolls the segment.
+        return b"replaced" not in values(node.bootstrap, topic)
+
+    write(b"replaced")
+    wait_until(is_removed)
+
+
+def groups(node: Node) -> set[str]:
     with Admin(node.bootstrap) as admin:
-        return {each for each in ("archive", "news") if admin.list_group_offsets(each)}
+        return {each.group_id for each in admin.list_groups()}
 
 
-def abandon_groups(release: Release, node: Node, settings: dict[str, str]) -> None:
-    """Let two groups commit eight days ago. Only the topic of `archive` keeps its records."""
+def abandon_groups(
+    release: Release, node: Node, names: Iterable[str], topic: NewTopic, settings: dict[str, str]
+) -> None:
+    """Create a topic, and let groups commit the start of each of its partitions eight days ago."""
     past = f"import time\nnow = time.time_ns\ntime.time_ns = lambda: now() - {8 * DAY_MS}_000_000"
     _customize(node, past)
     release.serve(node, settings)
-    with Admin(node.bootstrap) as admin:
-        for name, configs in (("archive", {"retention.ms": "-1"}), ("news", {})):
-            admin.create_topic(NewTopic(name, configs=configs), if_not_exists=True)
-            admin.alter_group_offsets(name, {TopicPartition(name, 0): 0})
-        import_old_records(node, "news")
-        admin.delete_records({TopicPartition("news", 0): -1})
     node.launcher = []
+    with Admin(node.bootstrap) as admin:
+        admin.create_topic(topic)
+        described = admin.describe_topic(topic.name)
+        admin.list_group_offsets("any")  # This creates the coordinators' topic.
+    starts = [OffsetCommitRequestPartition(partition_index=n) for n in described.partitions]
+    topics = [OffsetCommitRequestTopic(name=topic.name, partitions=starts)]
+
+    def commit(some: Iterable[str]) -> bool:
+        with node.peer(60) as peer:
+            for name in some:
+                peer.send(OffsetCommitRequest(group_id=name, topics=topics), 8)
+            return not any(peer.receive().topics[0].partitions[0].error_code for _ in some)
+
+    for some in batched(names, 100, strict=False):
+        wait_until(partial(commit, some))
 
 
-def reject_a_job(release: Release, group: str) -> None:
-    """Reject a job in a new share group, whose dead-letter topic does not exist."""
-    release.run(f"""
-        echo job | minikafka produce {group}
-        minikafka configs alter group {group} --set errors.deadletterqueue.topic.name=dlq.{group}
-    """)
-    release.python(f"""
-        with ShareConsumer(BOOTSTRAP, "{group}", group="{group}", start="earliest") as worker:
-            worker.reject(next(iter(worker)))
-    """)
+def replace_container(node: Node, volume: Path, mount_point: str, log_dirs: str = "") -> None:
+    """Let the node's next start have the variable and the mounts of a new container of the image.
 
-
-def create_dead_letter_topic(release: Release, group: str) -> None:
-    """Create the topic, and wait for the dead letter."""
-    release.run(f"""
-        minikafka topics create dlq.{group} -c errors.deadletterqueue.group.enable=true
-        minikafka consume dlq.{group} -c 1
-    """)
+    Apart from `volume`, that container sees only the system, Python and the test's own files.
+    """
+    own = node.directory / token_hex(32)  # Docker names an anonymous volume like this.
+    shared = ("/usr", "/bin", "/lib", "/lib64", "/etc", "/dev", "/proc", sys.base_prefix)
+    mounts = {
+        **{each: each for each in (*shared, node.directory.parents[1]) if Path(each).exists()},
+        own / "shm": "/dev/shm",
+        volume: mount_point,
+        own / "_data": "/var/lib/kafka/data",
+    }
+    script = "".join(
+        f"mkdir -p {source} {own}/root{point}; mount --rbind {source} {own}/root{point}\n"
+        for source, point in mounts.items()
+    )
+    script += f'MINIKAFKA_IMAGE=1 exec unshare --root={own}/root "$@"'
+    node.launcher = [*OWN_MOUNTS.split(), "-c", script, "container"]
+    node.configure({"log.dirs": log_dirs})
+    node.properties_file.write_text(node.properties_file.read_text().replace("log.dirs=\n", ""))

@@ -12,9 +12,7 @@ import pytest
 from harness.brokers.broker import PROJECT, Software
 from harness.brokers.cluster_node import Node
 from harness.installer import CONSTRAINTS, install
-from operating.changed_defaults.releases import Release
-
-RELEASE = "1ff64ff9"
+from operating.changed_defaults.releases import RELEASE, Release
 
 
 @pytest.fixture(scope="session")

@@ -10,6 +10,8 @@ from harness.brokers.cluster_client import CLUSTER_TIMEOUT_S
 from harness.brokers.cluster_node import Node
 from harness.guides import Command
 
+RELEASE = "1ff64ff9"
+"""The commit of 0.14.0, with which the table compares this version."""
 BOOTSTRAP = "MINIKAFKA_BOOTSTRAP_SERVER"
 _IMPORTS = f"""
 import os

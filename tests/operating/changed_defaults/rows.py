@@ -26,10 +26,13 @@ class Row(NamedTuple):
         return code
 
 
-def table() -> list[Row]:
+def notes() -> str:
     changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
-    opening = changelog.split("\n### Upgrading to 0.15.0\n")[1].split("\n#")[0]
-    _header, _rule, *lines = re.findall(r"(?m)^\|(.*)\|$", opening)
+    return changelog.split("\n### Upgrading to 0.15.0\n")[1].split("\n## ")[0]
+
+
+def table() -> list[Row]:
+    _header, _rule, *lines = re.findall(r"(?m)^\|(.*)\|$", notes())
     return [Row(*map(plain, line.split("|"))) for line in lines]
 
 
