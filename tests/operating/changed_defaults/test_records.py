@@ -204,6 +204,8 @@ def test_open_transaction_in_a_queue(row, old, new, node) -> None:
     new.serve(node)
     assert jobs("new", {}) == ({"earlier"}, {"later"})
     assert jobs("chosen", uncommitted) == everything
+    old.serve(node)  # The upgrade guide has this step for going back.
+    assert jobs("back", {"share.isolation.level": "read_committed"}) == ({"earlier"}, {"later"})
 
 
 @tries("A reader of the dead letters")

@@ -204,10 +204,11 @@ def test_inherited_minimum(row, old, new, tmp_path: Path) -> None:
 
 @tries("A cluster that has a broker which is gone")
 @on_both
-def test_broker_that_is_gone(row, is_new: bool, release, tmp_path: Path) -> None:
-    def brokers_of_a_new_topic(name: str) -> set[int]:
+@pytest.mark.parametrize("has_racks", [False, True], ids=["no racks", "racks"])
+def test_broker_that_is_gone(row, is_new: bool, has_racks: bool, release, tmp_path: Path) -> None:
+    def brokers_of_a_new_topic(name: str, factor: int = 3) -> set[int]:
         with Admin(cluster.bootstrap) as admin:
-            admin.create_topic(NewTopic(name, 12))
+            admin.create_topic(NewTopic(name, 12, factor))
             topic = admin.describe_topic(name)
         return {broker for each in topic.partitions.values() for broker in each.replicas}
 
@@ -216,13 +217,14 @@ def test_broker_that_is_gone(row, is_new: bool, release, tmp_path: Path) -> None
     quorum = {"controller.quorum.voters": ",".join(each.as_voter for each in voters)}
     for node in cluster.nodes:
         roles = listener_settings(node, roles="broker") if node is gone else {}
-        rack = {"broker.rack": f"host-{node.node_id}"}
+        rack = {"broker.rack": f"host-{node.node_id}"} if has_racks else {}
         node.configure(cluster.node_settings | quorum | roles | rack)
     release.serve_cluster(cluster)
     assert gone.stop() == 0
-    assert gone.node_id in brokers_of_a_new_topic("before")
-    retirement = f"minikafka cluster retire {gone.node_id} --yes"
-    assert "is unregistered" in release.run(f"{retirement}; {retirement}")
+    assert (gone.node_id in brokers_of_a_new_topic("before")) == has_racks
+    assert gone.node_id in brokers_of_a_new_topic("wide", factor=4)
+    retirement = f"minikafka cluster retire {gone.node_id} --allow-fewer-replicas --yes"
+    assert "is unregistered" in release.run(retirement)
     assert brokers_of_a_new_topic("after") == {each.node_id for each in voters}
 
 

@@ -45,14 +45,14 @@ def log_in(port: int, user: str = "shop", password: str = "secret") -> Peer | No
     peer.call(SaslHandshakeRequest(mechanism="PLAIN"), 1)
     login = SaslAuthenticateRequest(auth_bytes=f"\0{user}\0{password}".encode())
     if peer.call(login, 2).error_code:
-        peer.close()
+        peer.socket.close()
         return None
     return peer
 
 
 def admits(port: int, *login: str) -> bool:
     if peer := log_in(port, *login):
-        peer.close()
+        peer.socket.close()
     return peer is not None
 
 
@@ -116,6 +116,10 @@ def test_spellings_of_hosts(row, host: str, old, new, node, port) -> None:
         old.run(f"minikafka acls remove {acl} --yes")
     new.serve(node)
     assert writable() == ["denied"]
+    for acl in dormant:  # The upgrade guide has this step for going back.
+        new.run(f"minikafka acls add {acl.replace(host, '127.0.0.1')}")
+    old.serve(node)
+    assert writable() == ["allowed"]
 
 
 @tries("A DENY ACL with a host name")
