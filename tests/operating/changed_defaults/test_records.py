@@ -105,7 +105,7 @@ def test_records_without_a_key(row, old, new, node) -> None:
     copy(new, "prices")
 
 
-@tries("A very old sarama")
+@tries("kafkajs with compression")
 def test_offset_deltas_that_are_all_zero(row, old, new, node) -> None:
     def code(topic: str) -> int:
         with node.peer() as peer:
@@ -124,7 +124,7 @@ def test_offset_deltas_that_are_all_zero(row, old, new, node) -> None:
     assert old.run("minikafka consume stored -e") == stored
 
 
-@tries("A very old sarama")
+@tries("kafkajs with compression")
 def test_kafkajs(row, old, new, node, tmp_path: Path) -> None:
     def send(release, codec: str, kind: str) -> str:
         variables = f"NODE_PATH={node_js.MODULES} NODE_NO_WARNINGS=1"
