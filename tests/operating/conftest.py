@@ -12,7 +12,7 @@ Nodes are upgraded from every earlier release, after a clean stop and after a ki
 transactions, compaction and queues that the release had. Other tests upgrade under load, go back to
 the newest release whose code differs and forward again, skip a release, and enable eligible leader
 replicas with a separate controller. `changed_defaults` tries each row of the changelog's table of
-changed defaults on both releases.
+upgrade steps on both releases.
 
 The run needs the tools of `make interop`, the git history, a package index, network namespaces,
 curl, `systemd-analyze` and `systemd-tmpfiles`. As root, it also needs bindfs and iproute2.

@@ -27,7 +27,7 @@ from operating.changed_defaults.rows import tries
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.batch import HEADER_BYTES, rewrite_crc
-from minikafka_client import BrokerError, NewTopic, ResourceType
+from minikafka_client import BrokerError, NewTopic, ResourceType, TopicPartition
 from minikafka_client.blocking import Admin, Consumer, Producer
 
 KAFKAJS = """
@@ -152,6 +152,41 @@ def test_abandoned_groups(row, old, new, node) -> None:
     assert wait_until(lambda: groups(node), lambda found: "passed" not in found) == {"kept"}
     new.run("minikafka groups delete kept --yes")
     assert groups(node) == set()
+
+
+@tries("A group that stops for over a week")
+def test_offset_before_the_log_start(row, old, new, node) -> None:
+    def resume(release, settings: dict[str, str]) -> str:
+        release.serve(node, FREQUENT_CHECKS | settings)
+        for _ in range(3):  # A check looks up the log's start for the next one.
+            wait_for_retention(node)
+        return release.python("""
+            options = dict(group="monthly", on_out_of_range="error", auto_commit_ms=None)
+            try:
+                with Consumer(BOOTSTRAP, "archive", until="end", **options) as consumer:
+                    print([each.offset for each in consumer])
+            except OffsetOutOfRange:
+                print("gap")
+        """).strip()
+
+    topic = NewTopic("archive", configs={"retention.ms": str(90 * DAY_MS)})
+    abandon_groups(old, node, ["monthly"], topic, {})
+    with Producer(node.bootstrap) as producer, Admin(node.bootstrap) as admin:
+        for value in (b"deleted", b"kept"):
+            producer.send("archive", value)
+        admin.delete_records({TopicPartition("archive", 0): 1})
+    new.install_on(node)
+    # A consumer that joins the group renews its offset, so each case needs the original state.
+    shutil.copytree(node.log_dir, copy := node.log_dir.with_name("copy"))
+    assert resume(new, {}) == "[1]"
+    for release, settings in (
+        (old, {}),
+        (new, {row.advises("offsets.retention.minutes"): "43200"}),
+    ):
+        release.install_on(node)
+        shutil.rmtree(node.log_dir)
+        shutil.copytree(copy, node.log_dir)
+        assert resume(release, settings) == "gap"
 
 
 @tries("A node with a memory limit")

@@ -17,6 +17,7 @@ from harness.schemas.registry_requests import HttpRegistry, record
 from harness.schemas.registry_stand_in import StandIn, standing_in_thread
 from harness.security.logins import PLAIN
 from harness.tools.console import ConsoleClient, Refused
+from harness.waiting import wait_until
 from operating.changed_defaults.releases import Release
 from operating.changed_defaults.rows import tries
 
@@ -205,6 +206,36 @@ def test_version_from_before_a_rule(row, registry, before, after, kind: str, rul
     assert not any(refusals(before))
     assert list(map(row.is_seen_in, refusals(after))) == 3 * [True]
     assert after.consume("cards").count("secret") == 3
+
+
+@tries("A running serializer")
+def test_schema_that_is_deleted_meanwhile(row, registry, old, new) -> None:
+    program = f"""
+        import time
+        from minikafka_client.schema_registry import SchemaRegistry
+        from minikafka_client.schema_registry.avro import AvroSerializer
+
+        serializer = AvroSerializer(SchemaRegistry("{registry.url}"), '"string"')
+        with Producer(BOOTSTRAP, value_serializer=serializer) as producer:
+            while True:
+                try:
+                    producer.send("orders", "text")
+                    print("sent", flush=True)
+                except SerializationError as error:
+                    print(type(error.__cause__).__name__, error, flush=True)
+                time.sleep(1)
+    """
+    programs = []
+    for release in (old, new):
+        programs.append(release.start_python(program))
+        programs[-1].expect("sent")
+    unaware, refusing = (each.lines for each in programs)
+    schemas, registry.versions = registry.versions, []
+    wait_until(lambda: refusing[-1].startswith("ConfigError"), timeout_s=300)
+    assert row.is_seen_in(refusing[-1])
+    assert set(unaware) == {"sent"}
+    registry.versions = schemas
+    wait_until(lambda: refusing[-1] == "sent", timeout_s=300)
 
 
 @tries("A subclass of `SchemaRegistry`")
