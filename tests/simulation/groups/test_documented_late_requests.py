@@ -8,16 +8,9 @@ import asyncio
 import pytest
 from harness.promises import shows
 from simulation.groups.test_documented_queue_losses import QUEUES, work
-from simulation.groups.test_late_transaction_requests import WAIT_S, Client, ask
 from simulation.sdk_world import simulated
 
-from minikafka.protocol.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
-)
 from minikafka.protocol.topic_names import CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC
-from minikafka.sim.transactions.client import Call
 from minikafka_client import Admin, Consumer, NewTopic, Producer, Timeout, TopicPartition
 
 pytestmark = pytest.mark.usefixtures("quiet")
@@ -50,57 +43,20 @@ async def test_a_late_batch_is_stored_again_without_idempotence(world, is_idempo
     assert await world.stored() == [b"a", b"b", b"c"] + [b"b"] * (not is_idempotent)
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@shows("A late OffsetCommit")
 @simulated(1)
-async def test_a_members_late_commit_is_refused(world, caplog, protocol):
-    caplog.set_level("INFO")
+async def test_a_late_commit_makes_the_next_member_repeat_a_record(world):
     await world.create([1])
     async with Producer(world.bootstrap) as producer:
         await producer.send_many("t", [b"a", b"b", b"c"])
-    options = {"group": "g", "group_protocol": protocol}
-    async with Consumer(world.bootstrap, "t", request_timeout_ms=2000, **options) as consumer:
+    async with Consumer(world.bootstrap, "t", group="g", request_timeout_ms=2000) as consumer:
         assert len(await consumer.poll(timeout_ms=5000)) == 3
         await consumer.commit({FIRST: 1})
         await overtake(world, consumer.commit({FIRST: 2}))
         await consumer.commit({FIRST: 3})
         await asyncio.sleep(20)
-    assert "refused an OffsetCommit request that seems to be late" in caplog.text
-    async with Consumer(world.bootstrap, "t", **options) as consumer:
-        assert [each.value async for each in consumer.records(5000)] == []
-
-
-async def commit(channel, offset, member_id="", epoch=-1):
-    """Commit an offset of the group, and return whether the request had to wait."""
-    partitions = [OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)]
-    request = OffsetCommitRequest(
-        group_id="g",
-        member_id=member_id,
-        generation_id_or_member_epoch=epoch,
-        topics=[OffsetCommitRequestTopic(name="t", partitions=partitions)],
-    )
-    began_s = asyncio.get_running_loop().time()
-    response = await ask(channel, Call(None, request, 9))
-    assert response.topics[0].partitions[0].error_code == 0
-    return asyncio.get_running_loop().time() - began_s >= WAIT_S
-
-
-@shows("A late OffsetCommit")
-@simulated(1)
-async def test_a_commit_on_an_older_connection_that_stays_open_is_stored(world):
-    """The broker cannot tell this from a pool of connections, which must wait only once."""
-    client = await Client.start(world)
-    older, newer = client.older, client.newer
-    async with Admin(world.bootstrap) as admin:
-        await admin.list_group_offsets("g")
-        assert [await commit(each, 0) for each in (newer, older)] == [False, False]
-        async with Consumer(world.bootstrap, "t", group="g") as consumer:
-            await consumer.poll(timeout_ms=5000)
-            metadata = consumer.group_metadata()
-            member = metadata.member_id, metadata.generation_id
-            commits = (older, 1), (newer, 3), (older, 2), (newer, 5), (older, 4)
-            waits = [await commit(*each, *member) for each in commits]
-            assert waits == [False, False, True, False, False]
-            assert await admin.list_group_offsets("g") == {FIRST: 4}
+    async with Consumer(world.bootstrap, "t", group="g") as consumer:
+        assert [each.value async for each in consumer.records(5000)] == [b"c"]
 
 
 @shows("A coordinator is cut off", "Start the workers a minute after such a command.")

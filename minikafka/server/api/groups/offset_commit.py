@@ -5,8 +5,6 @@ it receives both the name and the id of each topic. OffsetCommit v10 identifies 
 of by name.
 """
 
-from functools import partial
-
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.offset_commit import (
@@ -28,12 +26,9 @@ from minikafka.server.api.groups.refused_partitions import (
     take_refused_partitions,
     take_unknown_topic_ids,
 )
-from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
-from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
-from minikafka.server.coordinators.group.offsets import commits, late_commits
+from minikafka.server.coordinators.group.offsets import commits
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
-from minikafka.server.network.client_connection import LATE_CLOSE_S
 from minikafka.server.security.authorizer.permissions import Permission
 
 _TOPIC_IDS_SINCE = 10
@@ -78,37 +73,15 @@ def offset_commit(
     for topic in request.topics:
         topic.topic_id = image.topics[topic.name].topic_id
     pending = PartlyRefusedResponse(context, request, refuse_commit, refused)
-    decide = partial(_commit, context, request, pending, False)
-    context.services.groups.write(request.group_id, pending, decide)
+    version = context.version
+    context.services.groups.write(
+        request.group_id,
+        pending,
+        lambda groups, decision, now: commits.commit(
+            groups.state, request, version, pending, decision, now
+        ),
+    )
     return None
-
-
-def _commit(
-    context: RequestContext,
-    request: OffsetCommitRequest,
-    pending: Waiter[OffsetCommitResponse],
-    has_waited: bool,
-    shard: GroupCoordinatorShard,
-    decision: Decision,
-    now: CurrentTime,
-) -> None:
-    """Commit offsets, unless the request turns out to be late.
-
-    A request that may be late waits for the close of its connection, and then runs a second time.
-    """
-    name, connection = request.group_id, context.exchange.connection
-    if not has_waited:
-        if late_commits.is_overtaken(shard.state, request, connection.number):
-            again = partial(_commit, context, request, pending, True)
-            write = context.services.groups.write
-            context.services.loop.call_later(LATE_CLOSE_S, write, name, pending, again)
-            return
-    elif connection.is_abandoned:
-        decision.log("group %s: refused an OffsetCommit request that seems to be late", name)
-        raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-    commits.commit(shard.state, request, context.version, pending, decision, now)
-    number = late_commits.UNCHECKED if has_waited else connection.number
-    late_commits.remember(shard.state, request, number)
 
 
 @handles(ApiKey.OFFSET_DELETE, needs=[Permission.DELETE_GROUP], checks=[Permission.READ_TOPIC])

@@ -44,7 +44,6 @@ class ClassicGroup:
     __slots__ = (
         "_supporters",
         "_topics",
-        "commit_connections",
         "generation",
         "group_id",
         "is_initial_rebalance",
@@ -71,8 +70,6 @@ class ClassicGroup:
         self.protocol: str | None = None
         self.leader: str | None = None
         self.members: dict[str, Member] = {}
-        self.commit_connections: dict[str, int] = {}
-        """The number of the newest connection on which each member has committed offsets."""
         self.static_members: dict[str, str] = {}
         """The member id of each static member, by instance id."""
         self.pending_join_members: dict[str, None] = {}

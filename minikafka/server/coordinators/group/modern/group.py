@@ -50,7 +50,6 @@ class ModernGroup[MemberT: ModernMember]:
         "assignment_epoch",
         "assignment_wall_ms",
         "checked_version",
-        "commit_connections",
         "epoch",
         "group_id",
         "has_newer_targets",
@@ -77,8 +76,6 @@ class ModernGroup[MemberT: ModernMember]:
         self.assignment_epoch = FIRST_EPOCH
         self.assignment_wall_ms = 0
         self.members: dict[str, MemberT] = {}
-        self.commit_connections: dict[str, int] = {}
-        """The number of the newest connection on which each member has committed offsets."""
         self.static_members: dict[str, str] = {}
         """The member id of each static member, by instance id."""
         self.targets: dict[str, Target] = {}
