@@ -171,6 +171,7 @@ def test_offset_before_the_log_start(row, old, new, node) -> None:
 
     topic = NewTopic("archive", configs={"retention.ms": str(90 * DAY_MS)})
     abandon_groups(old, node, ["monthly"], topic, {})
+    old.serve(node)
     with Producer(node.bootstrap) as producer, Admin(node.bootstrap) as admin:
         for value in (b"deleted", b"kept"):
             producer.send("archive", value)

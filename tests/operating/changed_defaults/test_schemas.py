@@ -229,13 +229,13 @@ def test_schema_that_is_deleted_meanwhile(row, registry, old, new) -> None:
     for release in (old, new):
         programs.append(release.start_python(program))
         programs[-1].expect("sent")
-    unaware, refusing = (each.lines for each in programs)
+    unaware, refusing = programs
     schemas, registry.versions = registry.versions, []
-    wait_until(lambda: refusing[-1].startswith("ConfigError"), timeout_s=300)
-    assert row.is_seen_in(refusing[-1])
-    assert set(unaware) == {"sent"}
+    wait_until(lambda: refusing.lines[-1].startswith("ConfigError"), timeout_s=300)
+    assert row.is_seen_in(refusing.lines[-1])
+    assert set(unaware.lines) == {"sent"}
     registry.versions = schemas
-    wait_until(lambda: refusing[-1] == "sent", timeout_s=300)
+    wait_until(lambda: refusing.lines[-1] == "sent", timeout_s=300)
 
 
 @tries("A subclass of `SchemaRegistry`")
