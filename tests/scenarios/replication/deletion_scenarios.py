@@ -47,8 +47,7 @@ async def delete_records_waits_only_for_live_followers(world: World) -> None:
     waiting = asyncio.ensure_future(delete(world, 2))
     await asyncio.sleep(1)
     assert not waiting.done()
-    world.change(isr=[1, 2])  # The controller does this before it fences a broker.
-    world.fence(3)
+    world.fence(3, isr=[1, 2])
     error, low_watermark, took_s = await waiting
     assert (error, low_watermark) == (NONE, 2)
     assert took_s < 1.1
