@@ -212,6 +212,8 @@ class Wages(Application):
         producer = Producer(self._login_bootstrap, **login)
         async with Admin(self.bootstrap) as admin, producer:
             assert sorted(await admin.describe_acls()) == sorted(self._acls)
+            await admin.create_topic(NewTopic("sales"), if_not_exists=True)
+            await producer.send("sales", b"allowed")
             with pytest.raises(AuthorizationError):
                 await producer.send(self.topic, b"raise")
         assert self.values() == []
