@@ -6,7 +6,7 @@ require (
 	github.com/IBM/sarama v1.63.0
 	github.com/segmentio/kafka-go v0.4.51
 	github.com/twmb/franz-go v1.22.6
-	github.com/twmb/franz-go/pkg/sr v1.9.0
+	github.com/twmb/franz-go/pkg/sr v1.10.1
 )
 
 require (
