@@ -11,6 +11,9 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
+from minikafka.operations import Survey
+from minikafka.operations.elections import elect_leaders
+from minikafka.operations.unclean_elections import plan_unclean_elections
 from minikafka.server.log.formats.checkpoints import META_PROPERTIES
 from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S
 from minikafka.sim.cluster.parameters import pick
@@ -154,8 +157,12 @@ class OutdatedNodes(Part):
                 if state.leader < 0:
                     world.findings.reach("outdated broker passed over")
                     await admin.alter_partition_reassignments({_WHERE: intact_first})
-                    with suppress(ClientError):  # A clean election may have been quicker.
-                        await admin.elect_leaders([_WHERE], unclean=True)
+                    # The plan skips the election while the intact replica cannot lead, for
+                    # example because its disk has just been full.
+                    survey = Survey(admin)
+                    with suppress(ClientError):  # The next round tries again.
+                        plan = await plan_unclean_elections(survey, [_WHERE], lost=None)
+                        await elect_leaders(survey, plan.partitions, unclean=True)
                 await asyncio.sleep(0.5)
         await self._write(b"last")
         async with Consumer(bootstrap, _WHERE.topic, start="earliest") as consumer:

@@ -65,7 +65,12 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "seed", [111301053, 111301216], ids=["repair fails in a start", "listeners without pre-votes"]
+    "seed",
+    [
+        pytest.param(111301053, id="repair fails in a start"),
+        pytest.param(111301216, id="listeners without pre-votes"),
+        pytest.param(617112648, id="the only intact replica has stepped aside"),
+    ],
 )
 def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
     assert run_combined(seed).violations == []
