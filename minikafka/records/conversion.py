@@ -87,11 +87,12 @@ def _check_producer(header: BatchHeader) -> None:
     Kafka only checks this when it recompresses a batch.
     """
     if header.producer_id == NO_PRODUCER_ID:
-        refused = header.is_transactional
+        refused, reason = header.is_transactional, "it is transactional, but has no producer id"
     else:
         refused = header.producer_epoch == NO_PRODUCER_EPOCH or header.base_sequence < 0
+        reason = "it has a producer id, but no epoch or no sequence number"
     if refused:
-        raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR)
+        raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR, reason=reason)
 
 
 def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, int]:
@@ -119,7 +120,8 @@ def _rebased(data: Buffer, header: BatchHeader) -> tuple[bytes, int]:
         _, at = read_varint(data, at)
         timestamp = int64(sent_base + delta) if fixed is None else fixed
         if timestamp < 0 and timestamp != NO_TIMESTAMP:
-            raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR)
+            reason = "a record has a negative timestamp"
+            raise InvalidRecordsError(ErrorCode.UNKNOWN_SERVER_ERROR, reason=reason)
         if base is None:
             base = timestamp
         head = b"\x00" + varint(timestamp - base) + varint(index)

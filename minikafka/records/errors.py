@@ -63,6 +63,10 @@ class InvalidRecordsError(KafkaError):
         self.reason = reason or (record_errors[0][1] if record_errors else message)
 
 
+class InvalidHeaderError(InvalidRecordsError):
+    """The leader rejects a batch's header or framing, which it checks under all settings."""
+
+
 class OversizedBatchError(InvalidRecordsError):
     """A compressed batch is too large for the leader to examine (`MESSAGE_TOO_LARGE`)."""
 

@@ -1,4 +1,4 @@
-"""Logs the compressed batches that the leader refuses or cannot check.
+"""Logs the batches that the leader refuses or cannot check.
 
 Kafka's error codes for such batches carry no message, so only the log can say what is wrong.
 """
@@ -7,7 +7,7 @@ import logging
 from typing import Final
 
 from minikafka.records.batch import read_header
-from minikafka.records.errors import InvalidRecordsError, OversizedBatchError
+from minikafka.records.errors import InvalidHeaderError, InvalidRecordsError, OversizedBatchError
 from minikafka.records.rules import ProduceRules
 from minikafka.records.validation import is_ordinary
 
@@ -27,9 +27,9 @@ def warn_of_refusal(
     topic_partition: str,
     client_id: str | None,
 ) -> None:
-    """Log why `validate` has raised `error`, if the cause is in the body of a batch."""
+    """Log why `validate` has raised `error`, unless its code already says that."""
     header = read_header(batch)
-    if header.codec and error.reason:
+    if header.codec and error.reason and not isinstance(error, InvalidHeaderError):
         logger.warning(
             "refused a compressed batch for %s from client %s with %s: %s. Correct the producer; "
             "minikafka.trust.compressed.batches=true %s",
@@ -39,7 +39,15 @@ def warn_of_refusal(
             error.reason,
             _SETTING_HELPS if is_ordinary(header, rules, wall_ms) else _SETTING_DOES_NOT_HELP,
         )
-    elif error.reason and not error.message:
+    else:
+        warn_if_unexplained(error, topic_partition, client_id)
+
+
+def warn_if_unexplained(
+    error: InvalidRecordsError, topic_partition: str, client_id: str | None
+) -> None:
+    """Log the reason for a refusal, unless the response has it. The batch may lack a header."""
+    if error.reason and not error.message:
         logger.warning(
             "refused a batch for %s from client %s with %s: %s. Correct the producer",
             topic_partition,

@@ -1,4 +1,4 @@
-"""Tests which compressed batches a node refuses, and what it logs about them."""
+"""Tests which compressed batches a node refuses, and what it logs about any refused batch."""
 
 import time
 import zlib
@@ -12,6 +12,7 @@ from unit.records.raw import batch, gzip, record
 from unit.records.test_compression import linked_lz4_frame
 
 from minikafka.protocol.errors import ErrorCode
+from minikafka.records.batch import CONTROL_BIT
 from minikafka.records.compression import Codec, compress
 
 UNKNOWN, INVALID = ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.INVALID_RECORD
@@ -50,11 +51,11 @@ def test_invalid_batch_gets_kafkas_error(make_topic, case):
     assert topic.produce(recent(Codec.ZSTD, TWO, partial(zstd_with_window, 27))).base_offset == 0
 
 
-def produce_to_new_node(directory, batches, settings=None):
+def produce_to_new_node(directory, batches, settings=None, configs=None):
     """Return the error code of each batch, and the node's warnings about validation."""
     with RunningBroker(directory, settings, Software.MINIKAFKA) as node:
         with Peer(node.host, node.port) as peer:
-            topic = Topic.create(peer, "t", 1, {})
+            topic = Topic.create(peer, "t", 1, configs or {})
             codes = [topic.produce(each).error_code for each in batches]
         node.stop()
     lines = node.output_file.read_text().splitlines()
@@ -70,6 +71,43 @@ def test_refusals_are_logged_at_a_limited_rate(tmp_path):
     (of_old_batch,) = (line for line in lines if "gzip" in line)
     assert "minikafka.trust.compressed.batches=true does not apply" in of_old_batch
     assert len(lines) < 25
+
+
+def test_each_refused_header_is_logged_once_without_the_advice_to_trust(tmp_path):
+    now_ms = int(time.time() * 1000) + 60_000
+    zipped = partial(batch, compress=gzip, attributes=Codec.GZIP, base_timestamp=now_ms)
+    causes = {
+        "2 records, but the last offset delta 0": batch(TWO, last_offset_delta=0),
+        "2 records, but the last offset delta 5": zipped(TWO, last_offset_delta=5),
+        "base offset is 7": zipped(base_offset=7),
+        "CRC": zipped(crc=1),
+        "codec id 6": batch(attributes=6),
+        "control batch": batch(attributes=CONTROL_BIT),
+        "no sequence number": zipped(producer_id=1),
+        "no complete batch": batch()[:-1],
+        "before version 2": batch(magic=1),
+        "several for one partition": batch() * 2,
+        "shorter than a batch's header": batch(length=20)[:32],
+        "Invalid magic": batch() + batch(magic=9),
+    }
+    codes, lines = produce_to_new_node(tmp_path, causes.values())
+    assert all(codes)
+    for cause, line in zip(causes, lines, strict=True):
+        assert cause in line
+        assert "t-0 from client peer" in line
+        assert "trust" not in line
+
+
+def test_a_batch_that_cannot_be_converted_is_logged(tmp_path):
+    causes = {
+        "no epoch": batch(producer_id=1, base_sequence=0),
+        "negative timestamp": batch(base_timestamp=-5),
+    }
+    configs = {"compression.type": "gzip"}
+    codes, lines = produce_to_new_node(tmp_path, causes.values(), configs=configs)
+    assert codes == [UNKNOWN, UNKNOWN]
+    for cause, line in zip(causes, lines, strict=True):
+        assert cause in line
 
 
 def test_setting_stores_invalid_batches(tmp_path):

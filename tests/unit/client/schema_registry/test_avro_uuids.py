@@ -8,6 +8,7 @@ import pytest
 from harness.schemas.registry_stand_in import read, write
 
 from minikafka_client.schema_registry.avro import AvroDeserializer, AvroSerializer
+from minikafka_client.serialization.interfaces import SerializationContext
 
 KIND = {"type": "string", "logicalType": "uuid"}
 ID = UUID(int=0xABCDEF << 100)
@@ -46,6 +47,20 @@ async def test_a_default_must_be_a_uuid_too(registry, kind):
         await write(AvroSerializer(registry, order(kind, default="")), {})
     data = await write(AvroSerializer(registry, order(kind, default=str(ID))), {})
     assert data.endswith(str(ID).encode())
+
+
+async def test_a_default_is_not_checked_again_for_each_record(registry, monkeypatch):
+    converted = []
+
+    def convert(value, _schema):
+        converted.append(value)
+        return value
+
+    monkeypatch.setitem(fastavro.write.LOGICAL_WRITERS, "string-uuid", convert)
+    serializer = AvroSerializer(registry, order(KIND, default=str(ID)))
+    serialize = await serializer.bind(SerializationContext("orders", "value"))
+    assert all(serialize({}).endswith(str(ID).encode()) for _ in range(3))
+    assert converted == [str(ID)]
 
 
 @pytest.mark.parametrize(
