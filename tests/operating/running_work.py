@@ -4,7 +4,6 @@ Like those of `stored_work`, they work in rounds. They need 0.14.0 or a later re
 """
 
 import asyncio
-import time
 from contextlib import AsyncExitStack
 from typing import Self
 
@@ -13,6 +12,7 @@ import pytest
 from harness.security.logins import PLAIN
 from harness.third_party.contents import Written, committed_offset, produce, read
 from harness.waiting import eventually, wait_until
+from operating.old_records import import_old_record, wait_for_retention
 from operating.stored_work import Application, take_jobs
 
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
@@ -42,7 +42,6 @@ SECURITY = {
     "listener.name.login.plain.sasl.jaas.config": f'{PLAIN} user_shop="secret";',
 }
 """The settings that `Wages` needs, with a SASL_PLAINTEXT listener that is called LOGIN."""
-DAY_MS = 86_400_000
 
 
 class RunningGroup(Application):
@@ -177,11 +176,11 @@ class Imports(Application):
     topic = "imports"
 
     async def work(self, number: int) -> None:
-        await import_record(self.bootstrap, self.topic)
+        await asyncio.to_thread(import_old_record, self.bootstrap, self.topic)
         self._count = number + 1
 
     async def resume(self) -> None:
-        await wait_for_retention(self.bootstrap, self.topic)
+        await asyncio.to_thread(wait_for_retention, self.bootstrap, self.topic)
         assert len(self.values()) == self._count
 
 
@@ -217,26 +216,6 @@ class Wages(Application):
             with pytest.raises(AuthorizationError):
                 await producer.send(self.topic, b"raise")
         assert self.values() == []
-
-
-async def import_record(bootstrap: str, topic: str, days: int = 30) -> None:
-    async with Producer(bootstrap) as producer:
-        await producer.send(topic, b"old", timestamp_ms=int(time.time() * 1000) - days * DAY_MS)
-
-
-async def wait_for_retention(bootstrap: str, topic: str) -> None:
-    """Wait until the leader of a topic has run a whole check for expired records."""
-    brief = f"brief-{time.monotonic_ns()}"
-    async with Admin(bootstrap) as admin:
-        partition = (await admin.describe_topic(topic)).partitions[0]
-        configs = {"retention.ms": "1"}
-        await admin.create_topic(
-            NewTopic(brief, assignments={0: [partition.leader]}, configs=configs)
-        )
-        for _ in range(2):
-            await import_record(bootstrap, brief)
-            await eventually(lambda: not read(bootstrap, brief), interval_s=0.1)
-        await admin.delete_topic(brief)
 
 
 KINDS = (

@@ -21,7 +21,8 @@ from harness.third_party.contents import Written, produce, read
 from long_runs.cluster_kills.loaded_cluster import loaded
 from long_runs.cluster_kills.run import TOPIC
 from operating import running_work, stored_work
-from operating.running_work import SECURITY, Wages, import_record, wait_for_retention
+from operating.old_records import import_old_record, wait_for_retention
+from operating.running_work import SECURITY, Wages
 from operating.stored_work import at_work, take_jobs
 from operating.test_earlier_releases import FIRST_RELEASE_FOR, check_out
 
@@ -116,18 +117,18 @@ async def test_queue_that_has_run_ahead_of_an_open_transaction_continues(
 
 async def test_restarts_do_not_renew_the_retention(broker: RunningBroker) -> None:
     """A record ages from the time of its segment's file, which only an arrival may change."""
-    await import_record(broker.bootstrap, "imports")
+    await asyncio.to_thread(import_old_record, broker.bootstrap, "imports")
     (segment,) = broker.log_dir.glob("imports-0/*.log")
     arrival_ns = segment.stat().st_mtime_ns
     for is_killed in (True, False):
         await asyncio.to_thread(switch, broker, PROJECT, is_killed=is_killed)
         assert segment.stat().st_mtime_ns == arrival_ns
-    await import_record(broker.bootstrap, "imports")
+    await asyncio.to_thread(import_old_record, broker.bootstrap, "imports")
     arrivals = {each: each.stat().st_mtime_ns for each in segment.parent.glob("*.log")}
     for is_killed in (True, False):
         await asyncio.to_thread(switch, broker, PROJECT, is_killed=is_killed)
         assert {each: each.stat().st_mtime_ns for each in arrivals} == arrivals
-    await wait_for_retention(broker.bootstrap, "imports")
+    await asyncio.to_thread(wait_for_retention, broker.bootstrap, "imports")
     assert len(read(broker.bootstrap, "imports")) == 2
 
 

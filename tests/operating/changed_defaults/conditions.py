@@ -1,7 +1,6 @@
 """Gives a node of any release a slow disk, a past, or the mounts of a container."""
 
 import sys
-import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import batched
@@ -14,6 +13,7 @@ from harness.brokers.cluster import RunningCluster
 from harness.brokers.cluster_node import Node
 from harness.waiting import wait_until
 from operating.changed_defaults.releases import Release
+from operating.old_records import DAY_MS
 
 from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -21,10 +21,9 @@ from minikafka.protocol.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from minikafka.server.log.directories.journal import JOURNAL_FOLDER
-from minikafka_client import EARLIEST, NewTopic, TopicPartition
+from minikafka_client import NewTopic
 from minikafka_client.blocking import Admin, Consumer, Producer
 
-DAY_MS = 86_400_000
 OWN_MOUNTS = "unshare --mount --map-root-user bash -e"
 FREQUENT_CHECKS = {
     "log.initial.task.delay.ms": "0",
@@ -82,28 +81,6 @@ def slow_disk(node: Node, flush_s: float) -> Callable[[], int]:
     """
     _customize(node, code)
     return lambda: flushes.stat().st_size
-
-
-def import_old_records(node: Node, topic: str, value: bytes = b"imported") -> None:
-    month_ago_ms = int(time.time() * 1000) - 30 * DAY_MS
-    with Producer(node.bootstrap) as producer:
-        producer.send(topic, value, timestamp_ms=month_ago_ms)
-
-
-def first_offset(node: Node, topic: str) -> int:
-    with Admin(node.bootstrap) as admin:
-        (found,) = admin.list_offsets({TopicPartition(topic, 0): EARLIEST}).values()
-    return found.offset
-
-
-def wait_for_retention(node: Node) -> None:
-    """Wait until a whole check for expired records has run."""
-    with Admin(node.bootstrap) as admin:
-        admin.create_topic(NewTopic("brief", configs={"retention.ms": "1000"}), if_not_exists=True)
-    for _ in range(2):
-        before = first_offset(node, "brief")
-        import_old_records(node, "brief")
-        wait_until(lambda: first_offset(node, "brief"), before.__lt__)
 
 
 def wait_for_compaction(node: Node, topic: str) -> None:

@@ -8,19 +8,16 @@ from harness.brokers.cluster_node import Node
 from harness.documents import shell_blocks
 from harness.waiting import wait_until
 from operating.changed_defaults.conditions import (
-    DAY_MS,
     EAGER_COMPACTION,
     FREQUENT_CHECKS,
     abandon_groups,
-    first_offset,
     groups,
-    import_old_records,
     values,
     wait_for_compaction,
-    wait_for_retention,
 )
 from operating.changed_defaults.releases import Release
 from operating.changed_defaults.rows import tries
+from operating.old_records import DAY_MS, first_offset, import_old_record, wait_for_retention
 
 from minikafka.server.log.directories.journal import JOURNAL_FOLDER
 from minikafka_client import NewTopic
@@ -84,10 +81,10 @@ def test_imports_offsets_and_records_without_a_key(is_prepared: bool, old, new, 
         " ".join(f"--set {key}={value}" for key, value in EAGER_COMPACTION.items())
     }
     """)
-    import_old_records(node, "imports")
+    import_old_record(node.bootstrap, "imports")
     wait_for_compaction(node, "prices")
-    wait_for_retention(node)
-    assert (first_offset(node, "imports"), groups(node)) == (0, {"weekly"})
+    wait_for_retention(node.bootstrap)
+    assert (first_offset(node.bootstrap, "imports"), groups(node)) == (0, {"weekly"})
     assert b"keyless" in values(node.bootstrap, "prices")
     if is_prepared:
         new.run(f"""
@@ -98,11 +95,11 @@ def test_imports_offsets_and_records_without_a_key(is_prepared: bool, old, new, 
 
     old.serve(node)
     wait_for_compaction(node, "prices")
-    wait_for_retention(node)
+    wait_for_retention(node.bootstrap)
     assert b"keyless" not in values(node.bootstrap, "prices")
     if is_prepared:
-        assert (first_offset(node, "imports"), groups(node)) == (0, {"weekly"})
+        assert (first_offset(node.bootstrap, "imports"), groups(node)) == (0, {"weekly"})
         assert b"keyless" in values(node.bootstrap, "saved")
     else:
-        assert first_offset(node, "imports") == 1
+        assert first_offset(node.bootstrap, "imports") == 1
         wait_until(lambda: not groups(node))

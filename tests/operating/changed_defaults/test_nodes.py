@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 from harness.brokers.broker import free_port_for_up, new_id
 from operating.changed_defaults.conditions import (
-    DAY_MS,
     OWN_MOUNTS,
     replace_container,
     values,
 )
 from operating.changed_defaults.rows import tries
+from operating.old_records import DAY_MS
 
 from minikafka_client import ResourceType
 from minikafka_client.blocking import Admin

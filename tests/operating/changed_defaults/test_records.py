@@ -12,18 +12,15 @@ from harness.third_party import node as node_js
 from harness.third_party.queue_workers import QUICK_GROUPS, QueueWorker, begin_at_earliest
 from harness.waiting import wait_until
 from operating.changed_defaults.conditions import (
-    DAY_MS,
     EAGER_COMPACTION,
     FREQUENT_CHECKS,
     abandon_groups,
-    first_offset,
     groups,
-    import_old_records,
     setting,
     wait_for_compaction,
-    wait_for_retention,
 )
 from operating.changed_defaults.rows import tries
+from operating.old_records import DAY_MS, first_offset, import_old_record, wait_for_retention
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.records.batch import HEADER_BYTES, rewrite_crc
@@ -47,16 +44,16 @@ KAFKAJS = """
 def test_lower_retention(row, old, new, node) -> None:
     for release, topic, first in ((old, "freed", 1), (new, "kept", 0)):
         release.serve(node, FREQUENT_CHECKS)
-        import_old_records(node, topic)
+        import_old_record(node.bootstrap, topic)
         release.run(f"minikafka configs alter topic {topic} --set retention.ms={DAY_MS}")
-        wait_for_retention(node)
-        assert first_offset(node, topic) == first
+        wait_for_retention(node.bootstrap)
+        assert first_offset(node.bootstrap, topic) == first
     new.run(f"minikafka {row.advises('topics delete-records')} kept --before=-1d --yes")
-    assert first_offset(node, "kept") == 1
+    assert first_offset(node.bootstrap, "kept") == 1
     limit = f"{row.advises('message.timestamp.before.max.ms')}={DAY_MS}"
     new.run(f"minikafka topics create limited -c {limit}")
     with pytest.raises(BrokerError, match="INVALID_TIMESTAMP"):
-        import_old_records(node, "limited")
+        import_old_record(node.bootstrap, "limited")
 
 
 @tries("An uncompacted topic that gets records with old")
@@ -66,12 +63,12 @@ def test_restoring_without_the_times_of_files(row, old, new, node, tmp_path: Pat
         shutil.rmtree(node.log_dir)
         shutil.copytree(backup, node.log_dir, copy_function=copy)
         release.serve(node, FREQUENT_CHECKS)
-        wait_for_retention(node)
-        return first_offset(node, "orders")
+        wait_for_retention(node.bootstrap)
+        return first_offset(node.bootstrap, "orders")
 
     old.serve(node)
     old.run(f"minikafka topics create orders -c retention.ms={14 * DAY_MS}")
-    import_old_records(node, "orders")
+    import_old_record(node.bootstrap, "orders")
     old.install_on(node)
     backup, month_ago = shutil.copytree(node.log_dir, tmp_path / "backup"), time.time() - 2_592_000
     for file in backup.glob("orders-0/*"):
@@ -159,7 +156,7 @@ def test_offset_before_the_log_start(row, old, new, node) -> None:
     def resume(release, settings: dict[str, str]) -> str:
         release.serve(node, FREQUENT_CHECKS | settings)
         for _ in range(3):  # A check looks up the log's start for the next one.
-            wait_for_retention(node)
+            wait_for_retention(node.bootstrap)
         return release.python("""
             options = dict(group="monthly", on_out_of_range="error", auto_commit_ms=None)
             try:
@@ -195,7 +192,7 @@ def test_stopped_groups_on_a_small_node(row, old, new, node) -> None:
     def kept(release, settings: dict[str, str]) -> set[str]:
         release.serve(node, small | FREQUENT_CHECKS | settings)
         for _ in range(3):  # A check ranks the groups for the one after the next.
-            wait_for_retention(node)
+            wait_for_retention(node.bootstrap)
         return wait_until(lambda: groups(node), tolerate=BrokerError)
 
     small = {"minikafka.memory.limit.bytes": str(512 << 20), "offsets.topic.num.partitions": "50"}
