@@ -91,9 +91,11 @@ KNOWN = (
         )
     ),
     Fault("recover", "pread", _JOURNAL_FILE, "EIO"),
+    Fault("recover", "fadvise", "/large-N/N.log", "ENOMEM", ending="kill"),
     # The error of this call has no file name of its own.
     Fault("start", "close", "/.lock", "late-EIO"),
     # The kernel, the file system or a sandbox lacks a call.
+    _always("fadvise", "ENOSYS"),
     _always("madvise", "EINVAL"),
     _always("mincore", "ENOSYS"),
     _always("fallocate", "EOPNOTSUPP"),

@@ -29,6 +29,8 @@ from minikafka.protocol.errors import ErrorCode
 
 BROKEN = "BROKEN"
 _HINTS = ("fadvise", "fallocate", "madvise", "mincore", "setrlimit")
+_EVICTION = ("recover", "fadvise")
+"""This call is no hint. Without it, recovery could trust cached pages that the disk never got."""
 _REFUSALS = {ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.UNKNOWN_SERVER_ERROR}
 _AFTER_INTERRUPTED_SWAP = re.compile(r"/compacted-\d+/\d+\.index: rebuilding .* index is missing")
 """A start that completes a compaction's renames discards that segment's indexes."""
@@ -116,7 +118,7 @@ def _judge_exit(node: Node, ended: Exit, fault: Fault) -> None:
         return  # libuv aborts if it cannot start its threads, which it does at startup.
     if ended.status <= 0 or not ended.complaints:
         raise BrokenRule(f"the node exits with status {ended.status}, and does not say why")
-    if fault.call in _HINTS:
+    if fault.call in _HINTS and (fault.step, fault.call) != _EVICTION:
         raise BrokenRule(f"the node exits because a hint has failed: {ended.complaints[-1]}")
     is_on_file = fault.subject not in ("-", "socket")
     if is_on_file and not any(str(node.broker.log_dir) in line for line in ended.complaints):
