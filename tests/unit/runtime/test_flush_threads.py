@@ -148,8 +148,9 @@ async def test_a_journal_file_is_written_in_order_and_flushed_before_it_is_short
 
 @pytest.mark.skipif(not hasattr(os, "posix_fadvise"), reason="needs posix_fadvise")
 def test_dropping_cached_pages_fails_only_if_the_system_has_the_call(disk, files, monkeypatch):
-    monkeypatch.setattr(os, "posix_fadvise", refusing(errno.ENOSYS))
-    disk.drop_cached(files[0].path)
+    for refusal in (errno.ENOSYS, errno.EINVAL, errno.EPERM):
+        monkeypatch.setattr(os, "posix_fadvise", refusing(refusal))
+        disk.drop_cached(files[0].path)
     monkeypatch.setattr(os, "posix_fadvise", refusing(errno.EIO))
     with pytest.raises(OSError, match=files[0].path):
         disk.drop_cached(files[0].path)
