@@ -79,6 +79,7 @@ def test_each_refused_header_is_logged_once_without_the_advice_to_trust(tmp_path
     causes = {
         "2 records, but the last offset delta 0": batch(TWO, last_offset_delta=0),
         "2 records, but the last offset delta 5": zipped(TWO, last_offset_delta=5),
+        "no records": batch(count=0, last_offset_delta=-1),
         "base offset is 7": zipped(base_offset=7),
         "CRC": zipped(crc=1),
         "codec id 6": batch(attributes=6),
