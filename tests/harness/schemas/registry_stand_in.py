@@ -4,9 +4,11 @@ It runs in the test's event loop, follows the lookup rules of confluentinc/schem
 accepts any schema without validation.
 """
 
+import asyncio
 import json
+import socket
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager, suppress
 from typing import Any
 from uuid import UUID
 
@@ -114,10 +116,21 @@ def _in_any_context(versions: list[Version], subject: str) -> list[Version]:
 async def standing_in(**options: Any) -> AsyncIterator[tuple[StandIn, SchemaRegistry]]:
     """Yield a fake registry, and a client for it that is created with `options`."""
     stand_in = StandIn()
-    async with RawTestServer(stand_in.answer, host="127.0.0.1") as server:
+    listener = socket.create_server(("127.0.0.1", 0))
+    async with RawTestServer(stand_in.answer, socket_factory=lambda *_: listener) as server:
         stand_in.url = str(server.make_url("/"))
-        async with SchemaRegistry(stand_in.url, timeout_ms=60_000, **options) as client:
-            yield stand_in, client
+        try:
+            async with SchemaRegistry(stand_in.url, timeout_ms=60_000, **options) as client:
+                yield stand_in, client
+        finally:
+            await _stop_accepting(listener)
+
+
+async def _stop_accepting(listener: socket.socket) -> None:
+    """asyncio leaks a connection if its server closes between the accept and the next turn."""
+    with suppress(NotImplementedError):  # Windows' loop has no readers.
+        asyncio.get_running_loop().remove_reader(listener)
+    await asyncio.sleep(0)
 
 
 @contextmanager

@@ -2,8 +2,10 @@
 
 import asyncio
 import gc
+import socket
 import threading
 from contextlib import closing
+from urllib.parse import urlsplit
 
 import pytest
 from google.protobuf.wrappers_pb2 import StringValue
@@ -246,3 +248,14 @@ def test_close_does_not_wait_for_a_check_in_another_thread():
         assert is_checking.wait(60)
         asyncio.run(close())
         result_of(other.submit(release))
+
+
+@pytest.mark.parametrize("turn_count", range(4))
+async def test_the_stand_in_leaks_no_connection_of_a_late_check(turn_count):
+    """A leak would fail whichever test runs during a later garbage collection."""
+    with socket.socket() as late:
+        async with standing_in() as (server, _):
+            late.connect(("127.0.0.1", urlsplit(server.url).port))
+            for _ in range(turn_count):
+                await asyncio.sleep(0)
+        gc.collect()
