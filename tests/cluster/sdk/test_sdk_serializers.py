@@ -13,9 +13,9 @@ from uuid import UUID
 import pytest
 import trustme
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 from confluent_kafka import serialization
 from harness.brokers.broker import RunningBroker, free_port
+from harness.schemas.registry_stand_in import serving_http
 
 from minikafka_client import (
     ConfigError,
@@ -60,13 +60,9 @@ class ScriptedRegistry:
 @asynccontextmanager
 async def serving(tls: ssl.SSLContext | None = None) -> AsyncIterator[ScriptedRegistry]:
     scripted = ScriptedRegistry()
-    server = RawTestServer(scripted.answer, host="127.0.0.1")
-    await server.start_server(ssl=tls)
-    scripted.url = str(server.make_url("/"))
-    try:
+    async with serving_http(scripted.answer, tls) as url:
+        scripted.url = url
         yield scripted
-    finally:
-        await server.close()
 
 
 @pytest.fixture

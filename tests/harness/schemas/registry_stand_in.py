@@ -7,7 +7,8 @@ accepts any schema without validation.
 import asyncio
 import json
 import socket
-from collections.abc import AsyncIterator, Iterator, Sequence
+import ssl
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager, suppress
 from typing import Any
 from uuid import UUID
@@ -116,21 +117,28 @@ def _in_any_context(versions: list[Version], subject: str) -> list[Version]:
 async def standing_in(**options: Any) -> AsyncIterator[tuple[StandIn, SchemaRegistry]]:
     """Yield a fake registry, and a client for it that is created with `options`."""
     stand_in = StandIn()
+    async with serving_http(stand_in.answer) as url:
+        stand_in.url = url
+        async with SchemaRegistry(url, timeout_ms=60_000, **options) as client:
+            yield stand_in, client
+
+
+@asynccontextmanager
+async def serving_http(
+    answer: Callable[[web.BaseRequest], Awaitable[web.Response]], tls: ssl.SSLContext | None = None
+) -> AsyncIterator[str]:
+    """Answer HTTP requests on a loopback port, and yield the server's URL."""
     listener = socket.create_server(("127.0.0.1", 0))
-    async with RawTestServer(stand_in.answer, socket_factory=lambda *_: listener) as server:
-        stand_in.url = str(server.make_url("/"))
-        try:
-            async with SchemaRegistry(stand_in.url, timeout_ms=60_000, **options) as client:
-                yield stand_in, client
-        finally:
-            await _stop_accepting(listener)
-
-
-async def _stop_accepting(listener: socket.socket) -> None:
-    """asyncio leaks a connection if its server closes between the accept and the next turn."""
-    with suppress(NotImplementedError):  # Windows' loop has no readers.
-        asyncio.get_running_loop().remove_reader(listener)
-    await asyncio.sleep(0)
+    server = RawTestServer(answer, socket_factory=lambda *_: listener)
+    await server.start_server(ssl=tls)
+    try:
+        yield str(server.make_url("/"))
+    finally:
+        # asyncio leaks a connection if its server closes between the accept and the next turn.
+        with suppress(NotImplementedError):  # Windows' loop has no readers.
+            asyncio.get_running_loop().remove_reader(listener)
+        await asyncio.sleep(0)
+        await server.close()
 
 
 @contextmanager
