@@ -15,6 +15,7 @@ The ledger checks these guarantees:
 
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Any, Final, Literal
 
 from minikafka.protocol.ids import NO_LEADER
@@ -180,7 +181,15 @@ class Ledger:
         if entry.log.key[0] not in self._cluster.partitions.ever_compacted:
             return True
         expires = entry.record.value is None and self._tombstones_expire
-        return entry.log.newest[entry.record.key] is entry and not expires
+        return not (expires or self._is_replaced(entry))
+
+    def _is_replaced(self, entry: Entry) -> bool:
+        """Return whether readers may get a later record with the key of this committed entry."""
+        log, key = entry.log, entry.record.key
+        return log.newest[key] is not entry or any(
+            each.record.key == key and each.offset > entry.offset and self._is_decided_commit(each)
+            for each in chain.from_iterable(log.open.values())
+        )
 
     def must_be_read(self, entry: Entry) -> bool:
         return self.survives_compaction(entry) and not self.is_deleted(entry)

@@ -76,6 +76,11 @@ def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
     assert run_combined(seed).violations == []
 
 
+@pytest.mark.slow
+def test_a_restarted_leader_may_compact_a_transaction_whose_marker_is_not_replicated() -> None:
+    assert run_combined(815092244).violations == []
+
+
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> None:
     async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit.Replica.fetch):
