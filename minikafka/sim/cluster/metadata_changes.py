@@ -178,7 +178,9 @@ class MetadataChangeChecker:
         """
         image, name, before, after = change
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
-        last_known = after.leader in before.last_known_elr and not (before.isr or after.elr)
+        # One record can remove the last in-sync replica and elect the last known leader.
+        in_sync = [each for each in before.isr if not self._returns_from_crash(image, each)]
+        last_known = after.leader in before.last_known_elr and not (in_sync or after.elr)
         key = (image.topics[name[0]].topic_id, name[1])
         if may:
             self._findings.reach("unclean election")
@@ -191,6 +193,12 @@ class MetadataChangeChecker:
                 f"neither the ISR nor the ELR of {before}"
             )
             self._findings.violate(_FROM_THE_ISR, message)
+
+    def _returns_from_crash(self, image: MetadataImage, broker_id: int) -> bool:
+        """Return whether the current change registers a broker after its unclean shutdown."""
+        epoch = self._fenced[broker_id][0]
+        is_new = broker_id in image.brokers and image.brokers[broker_id].epoch != epoch
+        return is_new and self._unclean_shutdowns.died_in(broker_id, epoch)
 
 
 def _difference(before: PartitionImage, after: PartitionImage) -> str:

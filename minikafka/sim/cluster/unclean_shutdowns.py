@@ -38,7 +38,11 @@ class UncleanShutdowns:
 
     def has_died(self, broker_id: int) -> bool:
         """Return whether the broker shut down uncleanly and has not registered since."""
-        return self._died.get(broker_id) == self._metadata.broker_epoch(broker_id)
+        return self.died_in(broker_id, self._metadata.broker_epoch(broker_id))
+
+    def died_in(self, broker_id: int, epoch: int) -> bool:
+        """Return whether the broker's latest unclean shutdown ended this broker epoch."""
+        return self._died.get(broker_id) == epoch
 
     def has_lost_power(self, broker_id: int) -> bool:
         """Return whether the broker lost power and has not registered since."""
