@@ -5,8 +5,9 @@ hidden until a restart. The audit therefore fetches from all replicas, before an
 
 The audit checks these guarantees:
 
-- Within 20 s of the last fault: Every writer succeeds again, and every reader and group gets all
-  records. Every node follows the metadata log, and the voter set has the advertised addresses.
+- Within 20 s of the last fault: Every writer succeeds again. Every node follows the metadata log,
+  and the voter set has the advertised addresses.
+- After that: Every reader and group gets all records, and none stands still for 20 s.
 - In both audits: Each key has its last value, deleted records stay deleted, and nothing else is
   deleted. No key repeats in the part of a replica that counts as compacted.
 - Between the audits: Every directory move ends, and every log that is due gets compacted.
@@ -265,7 +266,8 @@ class Audit(Part):
     async def finish(self) -> None:
         world = self._world
         await world.settle()
-        await world.cluster.until(RECOVERY_TIMEOUT_S, self._describe_unmet_goals)
+        goals = [partial(self._describe_unmet_goal, reader) for reader in world.goals]
+        await asyncio.gather(*map(self._wait_while_advancing, goals))
         for name in world.restarts:
             world.loop.machine(name).crash(power=False)
 
@@ -280,12 +282,9 @@ class Audit(Part):
             node.crash(power="fsync" in world.parts)
         await self._audit()
 
-    def _describe_unmet_goals(self) -> str:
-        return "; ".join(
-            f"{reader} did not get {entries}"
-            for reader, lacking in self._world.goals.items()
-            if (entries := list(islice(lacking(), 3)))
-        )
+    def _describe_unmet_goal(self, reader: str) -> str:
+        entries = list(islice(self._world.goals[reader](), 3))
+        return f"{reader} did not get {entries}" if entries else ""
 
     def _describe_reading(self) -> str:
         return self._reading()

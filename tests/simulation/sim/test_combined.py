@@ -77,8 +77,16 @@ def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_a_restarted_leader_may_compact_a_transaction_whose_marker_is_not_replicated() -> None:
-    assert run_combined(815092244).violations == []
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(815092244, id="compaction uses a commit whose marker is not replicated"),
+        pytest.param(815092302, id="tiny fetches from a cold disk take over 20 s"),
+        pytest.param(815092504, id="one record empties the ISR and elects the last known leader"),
+    ],
+)
+def test_correct_behavior_is_no_violation(seed: int) -> None:
+    assert run_combined(seed).violations == []
 
 
 @pytest.mark.parametrize("is_stuck", [False, True])
