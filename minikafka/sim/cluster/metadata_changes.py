@@ -148,8 +148,8 @@ class MetadataChangeChecker:
             self._passed_over.discard(name)
             return
         last = next(iter(before.last_known_elr), before.leader)
-        if last in image.brokers and (epoch := self._fenced[last][0]) != image.brokers[last].epoch:
-            if (last, epoch) not in self._has_served:
+        if self._registers_again(image, last):
+            if (last, self._fenced[last][0]) not in self._has_served:
                 self._passed_over.add(name)
             elif last not in self._partition_checker.emptied:
                 self._findings.violate(STAYS_LAST_LEADER, f"broker {last} has lost {name}")
@@ -178,9 +178,11 @@ class MetadataChangeChecker:
         """
         image, name, before, after = change
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
-        # One record can remove the last in-sync replica and elect the last known leader.
-        in_sync = [each for each in before.isr if not self._returns_from_crash(image, each)]
-        last_known = after.leader in before.last_known_elr and not (in_sync or after.elr)
+        # One record can remove the last candidate, as it returns from a crash, and elect a leader.
+        last_known = after.leader in before.last_known_elr and all(
+            each not in after.replicas or self._registers_again(image, each)
+            for each in (*before.isr, *before.elr)
+        )
         key = (image.topics[name[0]].topic_id, name[1])
         if may:
             self._findings.reach("unclean election")
@@ -194,11 +196,10 @@ class MetadataChangeChecker:
             )
             self._findings.violate(_FROM_THE_ISR, message)
 
-    def _returns_from_crash(self, image: MetadataImage, broker_id: int) -> bool:
-        """Return whether the current change registers a broker after its unclean shutdown."""
-        epoch = self._fenced[broker_id][0]
-        is_new = broker_id in image.brokers and image.brokers[broker_id].epoch != epoch
-        return is_new and self._unclean_shutdowns.died_in(broker_id, epoch)
+    def _registers_again(self, image: MetadataImage, broker_id: int) -> bool:
+        """Return whether the batch that is being checked gives a broker a new epoch."""
+        broker = image.brokers.get(broker_id)
+        return broker is not None and broker.epoch != self._fenced[broker_id][0]
 
 
 def _difference(before: PartitionImage, after: PartitionImage) -> str:

@@ -38,11 +38,7 @@ class UncleanShutdowns:
 
     def has_died(self, broker_id: int) -> bool:
         """Return whether the broker shut down uncleanly and has not registered since."""
-        return self.died_in(broker_id, self._metadata.broker_epoch(broker_id))
-
-    def died_in(self, broker_id: int, epoch: int) -> bool:
-        """Return whether the broker's latest unclean shutdown ended this broker epoch."""
-        return self._died.get(broker_id) == epoch
+        return self._died.get(broker_id) == self._metadata.broker_epoch(broker_id)
 
     def has_lost_power(self, broker_id: int) -> bool:
         """Return whether the broker lost power and has not registered since."""
