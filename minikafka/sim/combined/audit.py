@@ -7,7 +7,7 @@ The audit checks these guarantees:
 
 - Within 20 s of the last fault: Every writer succeeds again. Every node follows the metadata log,
   and the voter set has the advertised addresses.
-- After that: Every reader and group gets all records, and none stands still for 20 s.
+- After that: Every reader and group gets all records. It may take 20 s for each of them.
 - In both audits: Each key has its last value, deleted records stay deleted, and nothing else is
   deleted. No key repeats in the part of a replica that counts as compacted.
 - Between the audits: Every directory move ends, and every log that is due gets compacted.
@@ -301,15 +301,17 @@ class Audit(Part):
         await self._wait_while_advancing(self._describe_reading)
 
     async def _wait_while_advancing(self, describe: Callable[[], str]) -> None:
-        """Wait until `describe` returns "". Each change of its text restarts the time limit,
-        because short reads and tiny compaction steps take long on a slow disk.
+        """Wait until `describe` returns "". Each new text restarts the time limit, because short
+        reads and tiny compaction steps take long on a slow disk. Starting over is no progress.
         """
+        seen: set[str] = set()
 
-        def if_current(obstacle: str) -> str:
-            return obstacle if obstacle == describe() else ""
+        def describe_known() -> str:
+            return obstacle if (obstacle := describe()) in seen else ""
 
         while obstacle := describe():
-            await self._world.cluster.until(RECOVERY_TIMEOUT_S, partial(if_current, obstacle))
+            seen.add(obstacle)
+            await self._world.cluster.until(RECOVERY_TIMEOUT_S, describe_known)
 
     async def _read_all_replicas(self) -> None:
         with closing(ProtocolClient(self._world.cluster, "audit")) as client:

@@ -32,7 +32,7 @@ from minikafka.sim.combined.writers import EXPIRY_MS
 from minikafka.sim.loop import simulation
 from minikafka.sim.runner import Options, Plan
 from minikafka.sim.transactions.client import Call, ProtocolClient
-from minikafka_client import Admin, ResourceType, TopicPartition
+from minikafka_client import Admin, ClientError, ResourceType, TopicPartition
 
 
 def plan(seed: int, **options) -> Plan:
@@ -87,6 +87,17 @@ def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
 )
 def test_correct_behavior_is_no_violation(seed: int) -> None:
     assert run_combined(seed).violations == []
+
+
+def test_a_reader_that_keeps_starting_over_makes_no_progress(monkeypatch) -> None:
+    def fail_at_offset_5(world, name, positions, record, advance=readers._advance):
+        if record.offset >= 5:
+            raise ClientError("a planted failure")
+        advance(world, name, positions, record)
+
+    monkeypatch.setattr(readers, "_advance", fail_at_offset_5)
+    [violation] = run_only(1, "1", "writer, reader").violations
+    assert "reader0 did not get" in violation
 
 
 @pytest.mark.parametrize("is_stuck", [False, True])
