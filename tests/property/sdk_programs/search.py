@@ -11,7 +11,6 @@ of programs, the first seed and the cores.
 """
 
 import logging
-import os
 import secrets
 import sys
 import traceback
@@ -71,10 +70,7 @@ def main():
             failed_count += has_failed
             sys.stdout.write(text)
             sys.stdout.flush()
-    sys.stdout.write(
-        f"{failed_count} of {len(seeds)} programs from seed {first} failed, "
-        f"in {sum(os.times()[:4]):.0f} s of CPU time.\n"
-    )
+    sys.stdout.write(f"{failed_count} of {len(seeds)} programs from seed {first} failed.\n")
     return int(failed_count > 0)
 
 
