@@ -4,7 +4,7 @@ from harness.protocol.share_worker import ACCEPT, REJECT, SETTINGS, Queue
 from harness.waiting import eventually
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka_client import Admin, ResourceType
+from minikafka_client import Admin, BrokerError, ResourceType
 from setting_effects.probe import probe
 
 
@@ -42,7 +42,10 @@ async def dead_letter_topics(cluster):
     bootstrap, topic = f"{cluster.nodes[1].host}:{cluster.nodes[1].port}", f"dead.{cluster.name}"
     async with Queue(bootstrap, cluster.name) as queue, Admin(bootstrap) as admin:
         named = {"errors.deadletterqueue.topic.name": topic}
-        await admin.alter_configs(ResourceType.GROUP, queue.name, named)
+        try:
+            await admin.alter_configs(ResourceType.GROUP, queue.name, named)
+        except BrokerError as error:
+            raise AssertionError("the broker refuses the topic's name") from error
         await queue.create()
         await queue.put(1)
         worker = await queue.worker()
