@@ -45,6 +45,8 @@ async def dead_letter_topics(cluster):
         try:
             await admin.alter_configs(ResourceType.GROUP, queue.name, named)
         except BrokerError as error:
+            if error.code != ErrorCode.INVALID_CONFIG:
+                raise
             raise AssertionError("the broker refuses the topic's name") from error
         await queue.create()
         await queue.put(1)

@@ -178,7 +178,7 @@ class MetadataChangeChecker:
         """
         image, name, before, after = change
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
-        # One record can remove the last candidate, as it returns from a crash, and elect a leader.
+        # The electing batch can also remove the last candidate, by a registration or reassignment.
         last_known = after.leader in before.last_known_elr and all(
             each not in after.replicas or self._registers_again(image, each)
             for each in (*before.isr, *before.elr)

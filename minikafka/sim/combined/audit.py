@@ -7,7 +7,7 @@ The audit checks these guarantees:
 
 - Within 20 s of the last fault: Every writer succeeds again. Every node follows the metadata log,
   and the voter set has the advertised addresses.
-- After that: Every reader and group gets all records. It may take 20 s for each of them.
+- After that: Every reader and group gets all records, and none goes 20 s without a new one.
 - In both audits: Each key has its last value, deleted records stay deleted, and nothing else is
   deleted. No key repeats in the part of a replica that counts as compacted.
 - Between the audits: Every directory move ends, and every log that is due gets compacted.
@@ -69,7 +69,7 @@ class Replica:
         self.name = f"{partition.name} on node {node_id}"
         self.partition = partition
         self.reported_end = 0
-        self._checked_end = 0
+        self._checked_end = self._passes = 0
         self._world = world
         self._node_id = node_id
         self.log = world.ledger.log((partition.topic_id, partition.index), partition.name)
@@ -187,10 +187,12 @@ class Replica:
         return 0
 
     def describe_reading(self) -> str:
-        """Describe where `check_records` is. The text changes whenever it makes progress."""
-        return f"{self.name} cannot be read beyond offset {self._checked_end}"
+        """Describe where `check_records` is. The text is new whenever it makes progress."""
+        where = f"offset {self._checked_end} in pass {self._passes}"
+        return f"{self.name} cannot be read beyond {where}"
 
     async def check_records(self, client: ProtocolClient) -> None:
+        self._passes += 1
         partition, offset = self.partition, 0
         first_dirty = 0 if self._node_id in self._world.wrongly_compacted else self._first_dirty()
         log, version = partition.log, partition.log.segments.version

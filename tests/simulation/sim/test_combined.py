@@ -116,6 +116,20 @@ def test_the_audit_may_read_slowly_but_must_advance(is_stuck, monkeypatch) -> No
     assert is_stuck or slow_reads == sorted(set(slow_reads)), "all slow reads are of one replica"
 
 
+def test_the_audit_may_read_a_replica_slowly_again(monkeypatch) -> None:
+    async def fetch_slowly(replica, client, offset, max_bytes, fetch=audit.Replica.fetch):
+        await asyncio.sleep(RECOVERY_TIMEOUT_S / 2 if offset < 8 else 0)
+        return await fetch(replica, client, offset, 1)
+
+    async def check_twice(replica, client, check=audit.Replica.check_records):
+        await check(replica, client)
+        await check(replica, client)
+
+    monkeypatch.setattr(audit.Replica, "fetch", fetch_slowly)
+    monkeypatch.setattr(audit.Replica, "check_records", check_twice)
+    assert run_only(1, "1", "writer").violations == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_compaction_may_be_slow_but_must_advance(is_stuck, monkeypatch) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from minikafka.server.controller_core.replicas import partition_change
 from minikafka.sim.cluster.cluster import SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.cluster.watcher import partitions_of
@@ -121,3 +122,24 @@ def test_follower_reconnects_to_leader_that_restarted_after_power_loss() -> None
         assert [each.log.log_end_offset for each in partitions_of(follower.broker)] == [1]
 
     run("1+3", SHORT_SESSIONS, scenario)
+
+
+def test_the_checker_notices_a_last_leader_that_passes_over_an_eligible_replica(monkeypatch):
+    def elect_last_leader(target, may_lead, *options, elect=partition_change._elect):
+        if any(map(may_lead, target.partition.last_known_elr)):
+            target.elr = []
+        elect(target, may_lead, *options)
+
+    async def scenario(cluster: SimCluster) -> None:
+        cluster.nodes[2].stop()
+        await asyncio.sleep(2)
+        cluster.nodes[1].crash(power=False)
+        await asyncio.sleep(2)
+        cluster.nodes[1].start()
+        await asyncio.sleep(2)
+
+    settings = SHORT_SESSIONS | {"min.insync.replicas": "2"}
+    run("1+3", settings, scenario)
+    monkeypatch.setattr(partition_change, "_elect", elect_last_leader)
+    with pytest.raises(AssertionError, match="leaders come from the ISR: broker 1 was elected"):
+        run("1+3", settings, scenario)
