@@ -10,7 +10,7 @@ import sys
 import pytest
 
 _COMMANDS_MAX = 20
-_OPTIONS = ("--timeout=", "-pharness.loops", "--loop=")
+_OPTIONS = ("--timeout=", "--hypothesis-seed=", "-pharness.loops", "--loop=")
 _VARIABLES = ("PYTHONHASHSEED", "MINIKAFKA_APACHE_VERSION", "MINIKAFKA_INTEROP_TARGET")
 
 

@@ -1,6 +1,7 @@
 """The property tests get the same examples in every normal run, and new ones in a search."""
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -29,9 +30,9 @@ def test_plain():
 """
 
 
-def examples(root, *arguments, **variables):
+def run_pytest(root, *arguments, **variables):
     plugins = ["-p_hypothesis_pytestplugin", "-pharness.examples"]
-    done = subprocess.run(
+    return subprocess.run(
         [sys.executable, "-m", "pytest", "-qqs", *plugins, *arguments],
         cwd=root,
         env=os.environ
@@ -40,6 +41,10 @@ def examples(root, *arguments, **variables):
         capture_output=True,
         text=True,
     )
+
+
+def examples(root, *arguments, **variables):
+    done = run_pytest(root, *arguments, **variables)
     assert done.returncode == 0, done.stdout + done.stderr
     lines = [line.lstrip(".") for line in done.stdout.splitlines()]
     return [
@@ -58,6 +63,16 @@ def test_only_a_search_changes_the_examples(tmp_path):
     assert (len(new_drawn), len(new_seeded), plain) == (100, 1, [])
     assert new_drawn != drawn
     assert new_seeded != seeded
+
+
+def test_a_failure_of_a_search_is_repeated_with_its_seed(tmp_path):
+    (tmp_path / "tests/property").mkdir(parents=True)
+    failing = RECORDING_TESTS.replace('print("seeded", seed)', "assert seed == 7")
+    (tmp_path / "tests/property/test_recording.py").write_text(failing)
+    (tmp_path / "pytest.ini").touch()
+    output = run_pytest(tmp_path, "-pharness.failures", "--hypothesis-seed=1").stdout
+    (command,) = [line for line in output.splitlines() if line.startswith("REPEAT:")]
+    assert run_pytest(tmp_path, *shlex.split(command.partition(" -m pytest ")[2])).returncode == 1
 
 
 def test_the_variables_of_a_user_do_not_reach_the_tests():
