@@ -14,6 +14,7 @@ from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
 from minikafka.records import validation
+from minikafka.server.api.admin import records_deletion
 from minikafka.server.api.groups import membership
 from minikafka.server.broker_services.share import truncation
 from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
@@ -382,6 +383,10 @@ def never_doubt(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)
 
 
+def delete_without_doubt(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(records_deletion, "_doubt_about_end", lambda *_: None)
+
+
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
     fence_without_a_lifeline(patch)
     patch.setattr(UnreachableBrokers, "lone_absences", lambda brokers: brokers.absences)
@@ -473,6 +478,9 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "isolated leader trusts itself": mutant(
         never_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
+    ),
+    "isolated leader calls a deletion out of range": mutant(
+        delete_without_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
     ),
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"

@@ -5,27 +5,29 @@ Its successor may have newer records, so it must not call their offsets out of r
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.protocol.messages import delete_records
 from minikafka.sim.cluster.parameters import Random, pick
 from minikafka.sim.combined.audit import Replica, serving_replicas
 from minikafka.sim.combined.world import World
-from minikafka.sim.transactions.client import ProtocolClient
+from minikafka.sim.transactions.client import Call, ProtocolClient
 
 DOUBTS_ITSELF: Final = "an isolated leader calls no offset beyond its log out of range"
 
 
 async def isolate_leader(world: World, random: Random) -> None:
-    """Isolate a leader for longer than a session, and then fetch beyond the end of its log."""
+    """Isolate a leader for longer than a session, and then name an offset beyond its log."""
     leaders = [each for each in serving_replicas(world) if each.partition.is_leader]
     if not leaders:
         return
     replica = pick(random, leaders)
     async with isolated(world, replica.partition.node_id):
-        await _fetch_beyond_the_end(world, replica)
+        await _ask_beyond_the_end(world, replica, _fetch)
+        await _ask_beyond_the_end(world, replica, _delete)
 
 
 @asynccontextmanager
@@ -47,11 +49,26 @@ async def isolated(world: World, node_id: int) -> AsyncIterator[None]:
             network.heal(node.machine.name, other)
 
 
-async def _fetch_beyond_the_end(world: World, replica: Replica) -> None:
+async def _fetch(client: ProtocolClient, replica: Replica, offset: int) -> None:
+    await replica.fetch(client, offset, 1, max_wait_ms=10)
+
+
+async def _delete(client: ProtocolClient, replica: Replica, offset: int) -> None:
+    partition = replica.partition
+    wanted = delete_records.DeleteRecordsPartition(partition_index=partition.index, offset=offset)
+    topic = delete_records.DeleteRecordsTopic(name=partition.topic, partitions=[wanted])
+    request = delete_records.DeleteRecordsRequest(topics=[topic], timeout_ms=10)
+    call = Call(None, request, 2, lambda response: response.topics[0].partitions[0].error_code)
+    await client.call_at(partition.node_id, call)
+
+
+async def _ask_beyond_the_end(
+    world: World, replica: Replica, ask: Callable[[ProtocolClient, Replica, int], Awaitable[None]]
+) -> None:
     partition = replica.partition
     with closing(ProtocolClient(world.cluster, "doubter")) as client:
         try:
-            await replica.fetch(client, partition.log.log_end_offset + 10**6, 1, max_wait_ms=10)
+            await ask(client, replica, partition.log.log_end_offset + 10**6)
         except KafkaError as error:
             # A restart replaces the replica, and nobody can replace the only in-sync one.
             is_same = any(each.partition is partition for each in serving_replicas(world))

@@ -7,6 +7,7 @@ import pytest
 from harness.promises import shows
 from simulation.replication.test_documented_losses import (
     EMULATE,
+    NEW,
     OLD,
     SAFE,
     begin,
@@ -22,7 +23,8 @@ from simulation.tools.test_unclean_elections import partition, start
 from minikafka.server.log.directories.directory_checkpoints import DirectoryCheckpoints
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.cluster.watcher import directories_of
-from minikafka_client import Admin, ClientError, ResourceType, TopicPartition
+from minikafka_client import Admin, BrokerError, ClientError, ResourceType, TopicPartition
+from minikafka_client.offsets import EARLIEST
 
 DELETE = "topics delete-records t"
 FIRST = TopicPartition("t", 0)
@@ -75,6 +77,29 @@ async def test_a_repeated_deletion_lasts(world):
     await stop(world, 2)
     assert await run(world, DELETE) == []  # The absent replica already has this start.
     await fail_over_to_broker_2(world)
+    assert await world.stored() == []
+
+
+@pytest.mark.parametrize(("offset", "early_start"), [(-1, 1), (6, 0)])
+@simulated("1+3", SAFE)
+async def test_a_deletion_waits_for_a_new_leaders_high_watermark(
+    world, monkeypatch, offset, early_start
+):
+    """Broker 2 misses the last high watermark, and cannot advance its own while it is alone."""
+    await begin(world, [1, 2])
+    with monkeypatch.context() as patch:
+        patch.setattr(Partition, "follow_high_watermark", lambda *_: False)
+        await write(world, NEW)
+        await stop(world, 1)
+    async with Admin(world.nodes[2].address) as admin:
+        with pytest.raises(BrokerError, match="OFFSET_OUT_OF_RANGE"):
+            await admin.delete_records({FIRST: 7})
+        deletion = asyncio.ensure_future(admin.delete_records({FIRST: offset}))
+        await asyncio.sleep(5)
+        assert not deletion.done()
+        assert (await admin.list_offsets({FIRST: EARLIEST}))[FIRST].offset == early_start
+        await start(world, 1)
+        assert await deletion == {FIRST: 6}
     assert await world.stored() == []
 
 

@@ -1,4 +1,4 @@
-"""A leader that may have been replaced gives no answer that moves a consumer.
+"""A leader that may have been replaced gives no answer that moves a consumer or ends a deletion.
 
 See docs/design/replication.md#a-leader-in-doubt.
 """
@@ -13,6 +13,12 @@ from simulation.quorum.fencing_scene import run
 from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ConnectionLost
 from minikafka.protocol.errors import ErrorCode
+from minikafka.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsResponse,
+    DeleteRecordsTopic,
+)
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -57,6 +63,12 @@ async def fetch(scene, offset=99, last_epoch=-1):
     )
     request = FetchRequest(topics=[FetchTopic(topic="t", partitions=[wanted])])
     return (await call(scene, request, FetchResponse, 12)).responses[0].partitions[0].error_code
+
+
+async def delete(scene, offset):
+    topic = DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(offset=offset)])
+    request = DeleteRecordsRequest(topics=[topic], timeout_ms=1000)
+    return (await call(scene, request, DeleteRecordsResponse, 2)).topics[0].partitions[0].error_code
 
 
 async def committed(scene):
@@ -105,6 +117,22 @@ def test_isolated_leader_doubts_itself_before_it_is_replaced(topology):
         assert await answers(scene) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, "NOT_COORDINATOR")
 
     run(topology, scenario)
+
+
+def test_isolated_leader_gives_no_final_answer_to_a_deletion_beyond_its_records():
+    """Its log is empty, so a deletion of all records would succeed without the follower."""
+
+    async def scenario(scene):
+        await prepare(scene)
+        before = [await delete(scene, offset) for offset in (99, -1)]
+        isolate(scene)
+        await asyncio.sleep(5)
+        return before, [await delete(scene, offset) for offset in (99, -1, 1, -2)]
+
+    before, in_doubt = run("1+3", scenario)
+    assert before == [ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.NONE]
+    assert in_doubt[:2] == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2
+    assert in_doubt[2:] == [ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE]
 
 
 def test_isolated_active_controller_doubts_itself_before_it_is_replaced():

@@ -70,16 +70,6 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
         pytest.param(111301053, id="repair fails in a start"),
         pytest.param(111301216, id="listeners without pre-votes"),
         pytest.param(617112648, id="the only intact replica has stepped aside"),
-    ],
-)
-def test_the_simulated_operator_takes_the_documented_steps(seed: int) -> None:
-    assert run_combined(seed).violations == []
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "seed",
-    [
         pytest.param(815092244, id="compaction uses a commit whose marker is not replicated"),
         pytest.param(815092302, id="tiny fetches from a cold disk take over 20 s"),
         pytest.param(815092504, id="one record empties the ISR and elects the last known leader"),
