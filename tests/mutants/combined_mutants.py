@@ -62,7 +62,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
-from minikafka.sim.combined.doubt import DOUBTS_ITSELF
+from minikafka.sim.combined.doubt import DOUBTS_A_DELETION, DOUBTS_ITSELF
 from minikafka.sim.combined.failed_restart import STAYS_ELIGIBLE
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
@@ -384,7 +384,7 @@ def never_doubt(patch: pytest.MonkeyPatch) -> None:
 
 
 def delete_without_doubt(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(records_deletion, "_doubt_about_end", lambda *_: None)
+    patch.setattr(records_deletion, "_is_end_in_doubt", lambda *_: False)
 
 
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
@@ -480,7 +480,7 @@ MUTANTS: dict[str, Mutant] = {
         never_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
     ),
     "isolated leader calls a deletion out of range": mutant(
-        delete_without_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
+        delete_without_doubt, "isolated leader", DOUBTS_A_DELETION, topology="3"
     ),
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"

@@ -304,7 +304,7 @@ class Audit(Part):
 
     async def _wait_while_advancing(self, describe: Callable[[], str]) -> None:
         """Wait until `describe` returns "". Each new text restarts the time limit, because short
-        reads and tiny compaction steps take long on a slow disk. Starting over is no progress.
+        reads and tiny compaction steps take long on a slow disk. A repeated text is no progress.
         """
         seen: set[str] = set()
 

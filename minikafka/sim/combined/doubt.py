@@ -17,6 +17,7 @@ from minikafka.sim.combined.world import World
 from minikafka.sim.transactions.client import Call, ProtocolClient
 
 DOUBTS_ITSELF: Final = "an isolated leader calls no offset beyond its log out of range"
+DOUBTS_A_DELETION: Final = "an isolated leader gives no final answer to a deletion beyond its log"
 
 
 async def isolate_leader(world: World, random: Random) -> None:
@@ -26,8 +27,8 @@ async def isolate_leader(world: World, random: Random) -> None:
         return
     replica = pick(random, leaders)
     async with isolated(world, replica.partition.node_id):
-        await _ask_beyond_the_end(world, replica, _fetch)
-        await _ask_beyond_the_end(world, replica, _delete)
+        await _ask_beyond_the_end(world, replica, _fetch, DOUBTS_ITSELF)
+        await _ask_beyond_the_end(world, replica, _delete, DOUBTS_A_DELETION)
 
 
 @asynccontextmanager
@@ -63,7 +64,10 @@ async def _delete(client: ProtocolClient, replica: Replica, offset: int) -> None
 
 
 async def _ask_beyond_the_end(
-    world: World, replica: Replica, ask: Callable[[ProtocolClient, Replica, int], Awaitable[None]]
+    world: World,
+    replica: Replica,
+    ask: Callable[[ProtocolClient, Replica, int], Awaitable[None]],
+    rule: str,
 ) -> None:
     partition = replica.partition
     with closing(ProtocolClient(world.cluster, "doubter")) as client:
@@ -74,4 +78,4 @@ async def _ask_beyond_the_end(
             is_same = any(each.partition is partition for each in serving_replicas(world))
             is_replaceable = is_same and len(partition.isr) > 1
             if is_replaceable and error.code is ErrorCode.OFFSET_OUT_OF_RANGE:
-                world.findings.violate(DOUBTS_ITSELF, f"{replica.name} still answers")
+                world.findings.violate(rule, f"{replica.name} still answers")

@@ -80,27 +80,45 @@ async def test_a_repeated_deletion_lasts(world):
     assert await world.stored() == []
 
 
+async def elect_a_lagging_leader(world, monkeypatch, replicas):
+    """Let broker 2 lead with six committed records, and a high watermark that stays at 1."""
+    await begin(world, replicas)
+    with monkeypatch.context() as patch:
+        patch.setattr(Partition, "follow_high_watermark", lambda *_: False)
+        await write(world, NEW)
+        world.network.cut("b3", "b2")
+        await stop(world, 1)
+
+
 @pytest.mark.parametrize(("offset", "early_start"), [(-1, 1), (6, 0)])
 @simulated("1+3", SAFE)
 async def test_a_deletion_waits_for_a_new_leaders_high_watermark(
     world, monkeypatch, offset, early_start
 ):
-    """Broker 2 misses the last high watermark, and cannot advance its own while it is alone."""
-    await begin(world, [1, 2])
-    with monkeypatch.context() as patch:
-        patch.setattr(Partition, "follow_high_watermark", lambda *_: False)
-        await write(world, NEW)
-        await stop(world, 1)
+    await elect_a_lagging_leader(world, monkeypatch, [1, 2, 3])
     async with Admin(world.nodes[2].address) as admin:
         with pytest.raises(BrokerError, match="OFFSET_OUT_OF_RANGE"):
             await admin.delete_records({FIRST: 7})
         deletion = asyncio.ensure_future(admin.delete_records({FIRST: offset}))
-        await asyncio.sleep(5)
+        await asyncio.sleep(0.3)
         assert not deletion.done()
         assert (await admin.list_offsets({FIRST: EARLIEST}))[FIRST].offset == early_start
-        await start(world, 1)
+        world.network.heal("b3", "b2")
         assert await deletion == {FIRST: 6}
     assert await world.stored() == []
+
+
+@simulated("1+3", SAFE)
+async def test_deleting_everything_does_not_wait_for_a_high_watermark_that_stands_still(
+    world, monkeypatch
+):
+    await elect_a_lagging_leader(world, monkeypatch, [1, 2])
+    async with Admin(world.nodes[2].address) as admin:
+        with pytest.raises(BrokerError, match="BROKER_NOT_AVAILABLE"):
+            await admin.delete_records({FIRST: -1})
+        deletion = asyncio.ensure_future(admin.delete_records({FIRST: 6}))
+        await start(world, 1)
+        assert await deletion == {FIRST: 6}
 
 
 @simulated("1+3", SAFE)
