@@ -14,7 +14,6 @@ from mutants.mutant import Mutant, Plant
 
 from minikafka.operations import reassignments
 from minikafka.records import validation
-from minikafka.server.api.admin import records_deletion
 from minikafka.server.api.groups import membership
 from minikafka.server.broker_services.share import truncation
 from minikafka.server.controller_core.nodes.unreachable import UnreachableBrokers
@@ -62,7 +61,7 @@ from minikafka.sim.combined.audit import (
     STAYS_DELETED,
 )
 from minikafka.sim.combined.catalog import PARTS
-from minikafka.sim.combined.doubt import DOUBTS_A_DELETION, DOUBTS_ITSELF
+from minikafka.sim.combined.doubt import DOUBTS_ITSELF
 from minikafka.sim.combined.failed_restart import STAYS_ELIGIBLE
 from minikafka.sim.combined.gateway import NOBODY_FENCED
 from minikafka.sim.combined.idle import WHILE_IDLE
@@ -383,10 +382,6 @@ def never_doubt(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(FollowerFetches, "may_be_replaced", lambda *_: False)
 
 
-def delete_without_doubt(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(records_deletion, "_is_end_in_doubt", lambda *_: False)
-
-
 def judge_each_absence_alone(patch: pytest.MonkeyPatch) -> None:
     fence_without_a_lifeline(patch)
     patch.setattr(UnreachableBrokers, "lone_absences", lambda brokers: brokers.absences)
@@ -478,9 +473,6 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "isolated leader trusts itself": mutant(
         never_doubt, "isolated leader", DOUBTS_ITSELF, topology="3"
-    ),
-    "isolated leader calls a deletion out of range": mutant(
-        delete_without_doubt, "isolated leader", DOUBTS_A_DELETION, topology="3"
     ),
     "shared network failure counts as deaths": mutant(
         judge_each_absence_alone, "long sessions, gateway outage", NOBODY_FENCED, topology="1+3"

@@ -8,6 +8,7 @@ from minikafka.server.api.admin import records_deletion
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.replication.partition import Partition
 from minikafka.sim.combined.audit import NOT_DELETED
+from minikafka.sim.combined.doubt import DOUBTS_A_DELETION
 from minikafka.sim.combined.leader_changes import (
     HANDS_OVER,
     NOT_RENEWED,
@@ -27,6 +28,10 @@ def renew_copies(patch: pytest.MonkeyPatch) -> None:
 
 def forget_eligible_replicas(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(records_deletion, "_unaware_candidates", lambda *_: [])
+
+
+def delete_without_doubt(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(records_deletion, "_is_end_in_doubt", lambda *_: False)
 
 
 def admit_with_deleted_records(patch: pytest.MonkeyPatch) -> None:
@@ -51,5 +56,8 @@ MUTANTS = {
     ),
     "isolated leader acknowledges acks=1": mutant(
         never_doubt, SAFEGUARDS, REFUSES_ACKS_1, topology="3"
+    ),
+    "isolated leader calls a deletion out of range": mutant(
+        delete_without_doubt, "isolated leader", DOUBTS_A_DELETION, topology="3"
     ),
 }
